@@ -62,11 +62,15 @@ import Testing
         while self.wal.count % 8 != 0 { self.wal.append(0) }
     }
 
-    func read(limit: LSN = .max) -> (end: LSN, stop: WALReader.Stop, commits: Int) {
+    func reader(limit: LSN) -> WALReader {
         let wal = self.wal + [UInt8](repeating: 0, count: 2 * Int(WALReader.pageBytes))
-        var reader = WALReader(at: Self.start, limit: limit, segmentBytes: Self.segmentBytes) {
+        return WALReader(at: Self.start, limit: limit, segmentBytes: Self.segmentBytes) {
             Array(wal.dropFirst(Int($0 - Self.start)).prefix(Int(WALReader.pageBytes)))
         }
+    }
+
+    func read(limit: LSN = .max) -> (end: LSN, stop: WALReader.Stop, commits: Int) {
+        var reader = self.reader(limit: limit)
         let stop = reader.readAll()
         return (reader.end, stop, reader.commits)
     }

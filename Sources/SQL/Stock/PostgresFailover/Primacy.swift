@@ -75,10 +75,18 @@ package struct Primacy: Sendable {
         return self.flushed.filter { $0.value < needed - min(needed, lag) }.keys.sorted()
     }
 
+    package func quorumHas(_ lsn: LSN) -> Bool { self.quorum.isMet { self.has($0, lsn) } }
+
+    /// The stretch to read on from: that one, unless the quorum is known to have a later record.
+    package func resuming(_ stretch: InvisibleWAL) -> InvisibleWAL {
+        let known = self.replayed.values.filter(self.quorumHas).max() ?? self.acknowledged?.lsn ?? self.fork
+        return known > stretch.next ? InvisibleWAL(at: known) : stretch
+    }
+
     package func counts(_ node: Int) -> Bool { self.flushed[node] != nil }
     package var isChanging: Bool { self.change != nil }
 
-    /// Whether a reply may leave that was complete when the primary had flushed up to `lsn`.
+    /// Whether a reply may leave that depends on no WAL beyond `lsn`.
     package mutating func release(_ lsn: LSN) -> Bool {
         self.demand.now = max(self.demand.now, lsn)
         guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
@@ -153,7 +161,7 @@ package struct Primacy: Sendable {
     /// Every later quorum will have what was released.
     private mutating func noteAcknowledged(_ end: LSN) {
         guard self.isServing, end <= self.released, end > self.acknowledged?.lsn ?? 0,
-            self.quorum.isMet(by: { self.has($0, end) }), self.change?.quorum.isMet(by: { self.has($0, end) }) ?? true
+            self.quorumHas(end), self.change?.quorum.isMet(by: { self.has($0, end) }) ?? true
         else { return }
         self.acknowledged = WALPosition(timeline: self.term, lsn: end)
     }

@@ -31,7 +31,7 @@ package struct ReplyQueue: Sendable {
     private static let maxBatches = 256
 
     package private(set) var released: Ticket = 0
-    /// What the last released ticket has waited for.
+    /// How far the primary had flushed for the last released ticket.
     package private(set) var releasedAt: LSN = 0
     private var last: Ticket = 0
     private var confirmed: Ticket = 0
@@ -77,6 +77,9 @@ package struct ReplyQueue: Sendable {
 
     /// The position for which the oldest reply waits, if only the standbys hold it up.
     package var awaited: LSN? { self.released < self.confirmed ? self.batches.first?.lsn : nil }
+
+    /// From there to the position of the newest reply.
+    package var allAwaited: ClosedRange<LSN>? { self.awaited.map { $0...max($0, self.batches.last?.lsn ?? 0) } }
 
     /// Advances `released`.
     ///

@@ -58,6 +58,7 @@ package struct WALReader {
     private let load: (LSN) -> [UInt8]?
     private var page: (address: LSN, bytes: [UInt8])?
     private var previousStart: LSN?
+    private var isVisible = true
     private var probes: Set<UInt32> = []
 
     /// - Parameters:
@@ -95,6 +96,15 @@ package struct WALReader {
     @discardableResult
     package mutating func readAll() -> Stop {
         while true { if let stop = self.readRecord() { return stop } }
+    }
+
+    /// The limit is a flush position. That lies within a record only at the end of a page, or else the record's length is damaged.
+    package mutating func readVisibility() -> InvisibleWAL.Reading {
+        switch self.readRecord() {
+        case nil: .record(end: self.end, isVisible: self.isVisible)
+        case .incomplete where self.end >= self.limit || self.limit % Self.pageBytes == 0: .exhausted
+        case .incomplete, .invalid: .unreadable
+        }
     }
 
     /// Returns nil if there was one.
@@ -135,6 +145,7 @@ package struct WALReader {
         let alignment = header.switchesSegment ? self.segmentBytes : 8
         self.end = (position + alignment - 1) / alignment * alignment
         self.previousStart = start
+        self.isVisible = InvisibleWAL.isVisible(manager: header.resourceManager, info: header.info)
         self.record = WALRecord(
             manager: header.resourceManager, info: header.info, transaction: header.transaction, body: body)
         if header.isMessage, body.dropLast().reversed().starts(with: Self.probePrefix.utf8.reversed()) {

@@ -5,6 +5,7 @@ import Replication
 extension FailoverWorld {
     /// Seeds below it are on record, and keep their schedules.
     package static let firstSeedWithSlowQuestions: UInt64 = 20_000
+    package static let firstSeedWithOpenTransactions: UInt64 = 30_000
     private static let maxHeldReplies = 6
 
     mutating func serve(at node: Int) throws(Violation) {
@@ -13,10 +14,14 @@ extension FailoverWorld {
         self.askForPosition(at: node)
         // The first may only end a read that a partition has held up.
         for _ in 0..<2 { self.askForTerm(term, at: node) }
+        if self.hasOpenTransactions { self.readBacklog(at: node) }
         var queue = self.copies[node].queue
         queue.release { lsn in
             let skipsQuorum = self.bug == .repliesAtOnce || lsn <= self.copies[node].resumedAt ?? 0
-            return skipsQuorum || self.copies[node].primacy?.release(lsn) == true
+            let needed = self.copies[node].invisible.needed(for: lsn)
+            guard skipsQuorum || self.copies[node].primacy?.release(needed) == true else { return false }
+            if needed < lsn, self.copies[node].primacy?.quorumHas(lsn) == false { self.earlyReleases += 1 }
+            return true
         }
         self.copies[node].queue = queue
         while let reply = self.copies[node].replies.first, reply.ticket <= queue.released {
@@ -26,12 +31,41 @@ extension FailoverWorld {
     }
 
     private mutating func runStatement(at node: Int, term: Int) {
-        for _ in 0..<(node == self.quiet ? 0 : self.pick([0, 1, 1, 1, 2, 30])) { self.append(at: node, timeline: term) }
+        let kind: ModelRecord.Kind =
+            self.hasOpenTransactions
+            ? self.pick([.commit, .commit, .prepare, .sequence, .page, .page, .page]) : .commit
+        for _ in 0..<(node == self.quiet ? 0 : self.pick([0, 1, 1, 1, 2, 30])) {
+            self.append(at: node, timeline: term, kind: kind)
+        }
         let joined = self.bug == .joinsEarlierQuestions ? self.copies[node].replies.last?.ticket : nil
         let ticket = joined ?? self.copies[node].queue.hold()
-        let seen = self.copies[node].wal ?? []
+        var seen = self.copies[node].wal ?? []
+        while seen.last?.kind == .page { seen.removeLast() }
         let reply = ModelCopy.Reply(seen: seen, acknowledgedBefore: self.acknowledged.count, ticket: ticket)
         self.copies[node].replies.append(reply)
+    }
+
+    private mutating func readBacklog(at node: Int) {
+        let copy = self.copies[node]
+        if case .answered(let stretch) = copy.backlogQuestion {
+            guard self.goesOn() else { return }
+            self.copies[node].invisible = stretch
+            self.copies[node].backlogQuestion = .unasked
+            return
+        }
+        guard let awaited = copy.queue.allAwaited, !copy.invisible.reaches(awaited.lowerBound), let wal = copy.wal,
+            var stretch = copy.primacy?.resuming(copy.invisible)
+        else { return }
+        var end = stretch.next
+        stretch.advance(to: awaited) {
+            guard end < awaited.upperBound else { return .exhausted }
+            if self.random.chance(1, in: 100) { return self.bug == .skipsUnreadableWAL ? .exhausted : .unreadable }
+            let kind = wal[Int(end)].kind
+            let header = (kind == .prepare && self.bug == .overlooksPrepare ? .page : kind).header
+            end += 1
+            return .record(end: end, isVisible: InvisibleWAL.isVisible(manager: header.manager, info: header.info))
+        }
+        self.copies[node].backlogQuestion = .answered(stretch)
     }
 
     private mutating func askForPosition(at node: Int) {

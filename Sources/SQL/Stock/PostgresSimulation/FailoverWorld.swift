@@ -37,6 +37,10 @@ package struct FailoverWorld {
     let rebuilds: Bool
     /// The questions about held replies take time.
     let hasSlowQuestions: Bool
+    /// Some WAL is of transactions that stay open.
+    let hasOpenTransactions: Bool
+    /// How often replies left although the quorum lacked WAL that was flushed before them.
+    package internal(set) var earlyReleases = 0
     package internal(set) var rebuiltCopies = 0
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
@@ -56,6 +60,8 @@ package struct FailoverWorld {
         self.archives = seed >= Self.firstSeedWithArchive || bug == .archivesWithLag
         self.rebuilds = seed >= Self.firstSeedWithRebuilds
         self.hasSlowQuestions = seed >= Self.firstSeedWithSlowQuestions || bug == .joinsEarlierQuestions
+        self.hasOpenTransactions =
+            seed >= Self.firstSeedWithOpenTransactions || bug == .overlooksPrepare || bug == .skipsUnreadableWAL
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
         var specification = Specification(version: 15, copies: 3)
         specification.strategy = strategy ?? self.pick([.consensus, .consensus, .inSync, .primaryBackup])
@@ -182,9 +188,9 @@ package struct FailoverWorld {
         self.loss.hasHappened = true
     }
 
-    mutating func append(at node: Int, timeline: Int) {
+    mutating func append(at node: Int, timeline: Int, kind: ModelRecord.Kind = .commit) {
         self.lastID += 1
-        self.copies[node].wal?.append(ModelRecord(timeline: timeline, id: self.lastID))
+        self.copies[node].wal?.append(ModelRecord(timeline: timeline, id: self.lastID, kind: kind))
     }
 
     mutating func pick<Element>(_ choices: [Element]) -> Element {

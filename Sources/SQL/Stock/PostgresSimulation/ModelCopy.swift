@@ -3,9 +3,25 @@ import Replication
 
 /// One record of the model's WAL. A record's LSN is its number in the log.
 struct ModelRecord: Equatable {
+    enum Kind {
+        case commit, prepare, sequence
+        /// Of a transaction that is still open. No client depends on it.
+        case page
+
+        var header: (manager: UInt8, info: UInt8) {
+            switch self {
+            case .commit: (1, 0x80)
+            case .prepare: (1, 0x10)
+            case .sequence: (15, 0)
+            case .page: (0, 0xb0)
+            }
+        }
+    }
+
     var timeline: Int
     /// Different for all records of a run.
     var id: Int
+    var kind = Kind.commit
 }
 
 /// A node, with a model of PostgreSQL on it.
@@ -73,6 +89,8 @@ struct ModelCopy {
     var primacy: Primacy?
     var replies: [Reply] = []
     var queue = ReplyQueue()
+    var invisible = InvisibleWAL(at: 0)
+    var backlogQuestion = Question<InvisibleWAL>.unasked
     var positionQuestion = Question<LSN>.unasked
     var termQuestion = Question<Void>.unasked
     /// The record, as far as the node has applied the group's log.
@@ -102,6 +120,8 @@ struct ModelCopy {
         self.primacy = nil
         self.replies = []
         self.queue = ReplyQueue()
+        self.invisible = InvisibleWAL(at: 0)
+        self.backlogQuestion = .unasked
         self.positionQuestion = .unasked
         self.termQuestion = .unasked
         self.resumedAt = nil

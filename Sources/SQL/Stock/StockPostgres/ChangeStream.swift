@@ -81,6 +81,6 @@ final class ChangeStream {
             try self.space.slots.note(command, at: self.space)
         }
         self.pending = Array(self.pending.dropFirst(answers))
-        try self.gate.hold(allowsLag: false)
+        try self.gate.hold(for: .irrevocable)
     }
 }

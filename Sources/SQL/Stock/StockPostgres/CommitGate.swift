@@ -7,8 +7,20 @@ import Synchronization
 /// Holds the primary's replies until the quorum has all the WAL that they could depend on, and the group has confirmed the term
 /// (rules 5 and 6). It lasts for one term, and its `GateLoop` moves the bytes.
 final class CommitGate: Sendable {
+    /// How much of the flushed WAL `hold` waits for.
+    enum Extent {
+        /// As a reply does.
+        case visible
+        /// All but the lag that `primary-backup` allows.
+        case flushed
+        /// All, as the archive does.
+        case irrevocable
+    }
+
     private struct State {
         var primacy: Primacy
+        var invisible = InvisibleWAL(at: 0)
+        var isReadingWAL = false
         var isOpen = true
         var sessions = 0
         /// For which a reply has waited in vain.
@@ -29,6 +41,8 @@ final class CommitGate: Sendable {
     static let stalled = Failure("too few standbys answer")
     /// Long enough for the checkpoint that deletes a straggler's WAL.
     private static let stragglerPause = Nanoseconds.seconds(30)
+    /// Less WAL is not worth reading.
+    private static let minBacklog: LSN = 256 << 10
 
     let term: Int
     private let space: PostgresSpace
@@ -147,16 +161,14 @@ final class CommitGate: Sendable {
     // MARK: Replies
 
     /// Returns when all that PostgreSQL has said so far may be passed on.
-    ///
-    /// - Parameter allowsLag: false waits for the whole quorum under `primary-backup` too, as the archive does.
-    func hold(allowsLag: Bool = true) throws {
+    func hold(for extent: Extent = .flushed) throws {
         let waiter = GateLoop.Waiter(nil)
         guard self.inbox.post(.hold(waiter)) else { throw Self.closed }
         var outcome: Result<LSN, Failure>?
         // The loop answers each: it has the timeouts.
         while outcome == nil { outcome = waiter.wait(atMost: Self.timeout) { $0 } }
-        guard let lsn = try outcome?.get(), !allowsLag else { return }
-        while !self.mayArchive(lsn, within: Self.timeout) {
+        guard let lsn = try outcome?.get(), extent != .visible else { return }
+        while !self.wait(atMost: Self.timeout, until: { extent == .flushed ? $0.release(lsn) : $0.mayArchive(lsn) }) {
             guard self.isOpen else { throw Self.closed }
             guard !self.givesUp(on: lsn) else { throw Self.stalled }
         }
@@ -164,8 +176,34 @@ final class CommitGate: Sendable {
 
     func release(_ queue: inout ReplyQueue) {
         self.state.quietly { state in
-            if state.isOpen { queue.release { state.primacy.release($0) } }
+            if state.isOpen { queue.release { state.primacy.release(state.invisible.needed(for: $0)) } }
         }
+    }
+
+    /// Finds out how much of their WAL the held replies can do without. A thread of its own reads it, as the disk may hang.
+    func readBacklog(for awaited: ClosedRange<LSN>) {
+        let known = self.state.quietly { state -> InvisibleWAL? in
+            guard !state.isReadingWAL, !state.invisible.reaches(awaited.lowerBound) else { return nil }
+            state.isReadingWAL = !state.primacy.quorumHas(awaited.lowerBound - min(awaited.lowerBound, Self.minBacklog))
+            return state.isReadingWAL ? state.primacy.resuming(state.invisible) : nil
+        }
+        guard let known else { return }
+        self.space.node.startThread("pg-backlog") {
+            var stretch = known
+            var reader = self.space.directory.reader(
+                at: known.next, limit: awaited.upperBound, timeline: self.term, ancestors: [])
+            stretch.advance(to: awaited) { self.isOpen ? reader.readVisibility() : .unreadable }
+            self.state.quietly {
+                $0.invisible = stretch
+                $0.isReadingWAL = false
+            }
+            if stretch.reaches(awaited.lowerBound) { self.inbox.post(.look) }
+        }
+    }
+
+    /// The quorum lacks WAL before that position, but is receiving some.
+    func isCatchingUp(to lsn: LSN) -> Bool {
+        self.state.quietly { !$0.primacy.quorumHas(lsn) && .now - $0.progressedAt < Self.timeout }
     }
 
     /// For a reply that has waited for `timeout`: whether no standby has made progress meanwhile. The gate is then stalled.
@@ -179,7 +217,11 @@ final class CommitGate: Sendable {
 
     /// Whether no failover can take back the WAL up to there.
     func mayArchive(_ lsn: LSN, within limit: Nanoseconds) -> Bool {
-        self.state.wait(atMost: limit) { !$0.isOpen ? false : $0.primacy.mayArchive(lsn) ? true : nil } ?? false
+        self.wait(atMost: limit) { $0.mayArchive(lsn) }
+    }
+
+    private func wait(atMost limit: Nanoseconds, until isMet: (inout Primacy) -> Bool) -> Bool {
+        self.state.wait(atMost: limit) { !$0.isOpen ? false : isMet(&$0.primacy) ? true : nil } ?? false
     }
 
     // MARK: Standbys

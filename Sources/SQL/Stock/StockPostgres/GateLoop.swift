@@ -10,7 +10,7 @@ import Replication
 final class GateLoop: @unchecked Sendable {
     // @unchecked: it is handed to its thread, and then used by no other.
 
-    /// A thread that waits as a reply would. It is told the position that it has waited for.
+    /// A thread that waits as a reply would. It is told how far the primary had flushed.
     typealias Waiter = Watched<Result<LSN, Failure>?>
 
     enum Message: Sendable {
@@ -182,9 +182,11 @@ final class GateLoop: @unchecked Sendable {
         for (socket, relay) in self.relays where socket == relay.relay.client.socket {
             if !relay.isEnded, !relay.relay.isWanted() { self.end(relay) }
         }
-        guard let lsn = self.queue.awaited else { return }
+        guard let awaited = self.queue.allAwaited else { return }
+        let oldest = (self.holding.compactMap(\.heldSince) + self.holds.map(\.since)).min() ?? self.now
+        if self.now - oldest >= Self.lookInterval.busy { self.gate.readBacklog(for: awaited) }
         func isInVain(since: Instant) -> Bool {
-            self.now - since >= CommitGate.timeout && self.gate.givesUp(on: lsn)
+            self.now - since >= CommitGate.timeout && self.gate.givesUp(on: awaited.lowerBound)
         }
         for relay in self.holding where relay.heldSince.map(isInVain) == true { self.end(relay) }
         self.answerHolds(.failure(CommitGate.stalled)) { isInVain(since: $0.since) }

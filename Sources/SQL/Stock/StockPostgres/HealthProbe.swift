@@ -62,6 +62,8 @@ final class HealthProbe {
         if self.writer?.run != subject.run { self.writer = login.take().map { (subject.run, $0) } }
         guard let writer = self.writer?.session else { return try self.writeToDisk() }
         if try self.hasFlushed(asking: writer) { return }
+        // Behind a backlog, this commit would make every read wait for all of it.
+        if self.space.gate(of: term)?.isCatchingUp(to: self.flushed ?? 0) == true { return try self.writeToDisk() }
         // A primary that has been replaced would have to be rewound for this record.
         guard self.space.confirm(term, within(.seconds(1)))() else { return try self.writeToDisk() }
         try self.flush(through: writer, watchingFrom: login, keepWaiting)

@@ -1,0 +1,59 @@
+/// A stretch of the primary's WAL in which no record ends that a reply could depend on, such as the pages of an index that is
+/// not committed yet. A reply that would wait for a position within it needs only its start (decision 0071).
+package struct InvisibleWAL: Sendable {
+    package enum Reading {
+        case record(end: LSN, isVisible: Bool)
+        /// No further record ends at or before the last awaited position.
+        case exhausted
+        case unreadable
+    }
+
+    /// The end of the last record that was taken. Reading goes on from here.
+    package private(set) var next: LSN
+    private var start: LSN
+    /// It may lie within a record. PostgreSQL shows a commit only when all of its record is flushed.
+    private var end: LSN
+
+    /// An empty one, at the end of a record.
+    package init(at position: LSN) {
+        self.next = position
+        self.start = position
+        self.end = position
+    }
+
+    package func reaches(_ lsn: LSN) -> Bool { lsn <= self.end }
+
+    /// What the quorum must have for a reply that was complete when the primary had flushed up to `lsn`.
+    package func needed(for lsn: LSN) -> LSN { self.reaches(lsn) ? min(lsn, self.start) : lsn }
+
+    /// Becomes the stretch around the oldest reply's position, and covers as many later ones as it can.
+    package mutating func advance(to awaited: ClosedRange<LSN>, reading read: () -> Reading) {
+        while true {
+            switch read() {
+            case .unreadable: return
+            case .exhausted: return self.end = max(self.end, awaited.upperBound)
+            case .record(let end, isVisible: true) where end > awaited.lowerBound:
+                return self.end = max(self.end, awaited.lowerBound)
+            case .record(let end, let isVisible):
+                if isVisible { self.start = end }
+                self.next = end
+                self.end = end
+            }
+        }
+    }
+
+    /// Whether a record can have an effect for clients without a later commit. So can all of an unknown kind.
+    package static func isVisible(manager: UInt8, info: UInt8) -> Bool {
+        switch manager {
+        // The log's own: two records of a checkpoint, the next OID, and two kinds of page images.
+        case 0: ![0x10, 0xe0, 0x30, 0xa0, 0xb0].contains(info & 0xf0)
+        // Transactions: the abort of one that was not prepared, subtransactions, and invalidations.
+        case 1: ![0x20, 0x50, 0x60].contains(info & 0x70)
+        // Files, new pages for the status of transactions, shared row locks, and notes for standbys.
+        case 2, 3, 6, 8, 18: false
+        // Tables and indexes. Sequences are 15.
+        case 9...14, 16, 17, 20: false
+        default: true
+        }
+    }
+}
