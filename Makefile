@@ -253,6 +253,7 @@ long-%:
 
 .PHONY: slow-pytest
 slow-pytest: setup $(NEEDS_DEBUG) $(PYTHON)
+	@tools/setup.sh frameworks
 	$(WITH_PROGRAM) $(PYTEST) --durations 0 -m long Tests
 
 manual: $(NEEDS_DEBUG) $(PYTHON)

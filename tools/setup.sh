@@ -1,12 +1,17 @@
 #!/bin/bash
 # Installs, quietly, what is missing of the system: `setup.sh build` what the program is built with, `setup.sh` also what
 # tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh clients` also the
-# client libraries of `make clients`, `setup.sh package` also the packaging tools.
+# client libraries of `make clients`, `setup.sh frameworks` also Django and Rails, `setup.sh package` also the packaging tools.
 set -euo pipefail
 missing=()
 root=()
 [ "$(id -u)" -eq 0 ] || root=(sudo)
 system=$(. /etc/os-release && echo "$ID ${VERSION_ID:-}")
+need() {
+  for package; do
+    [ "$(dpkg-query -Wf '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+}
 # Headers and archives that are linked in.
 for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjson.h:lua-cjson-dev \
   sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev \
@@ -37,10 +42,9 @@ elif [ "${1:-}" = package ]; then
   command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
   command -v python3 >/dev/null || missing+=(python3)
 elif [ "${1:-}" = clients ]; then
-  for package in python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy \
-    iproute2 nftables; do
-    [ "$(dpkg-query -Wf '${db:Status-Status}' $package 2>/dev/null)" = installed ] || missing+=("$package")
-  done
+  need python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy iproute2 nftables
+elif [ "${1:-}" = frameworks ]; then
+  need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
 elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
     psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \

@@ -1,5 +1,4 @@
-"""The manual's recipes for test runners. They need Debian's python3-django, python3-psycopg2, ruby-railties, ruby-activerecord
-and ruby-pg."""
+"""The manual's recipes for test runners. `tools/setup.sh frameworks` installs what they need."""
 
 import os
 import shutil
