@@ -1,7 +1,9 @@
 """Standbys whose WAL ends within a record, that replay slowly, or that keep crashing."""
 
+import contextlib
 import re
 import subprocess
+import time
 
 import pytest
 
@@ -22,12 +24,9 @@ def inode(space, node):
     return (space.path(node) / "data").stat().st_ino
 
 
-@pytest.mark.parametrize(("segments", "surplus"), [(1, 0), (2, 0), (1, 8192)])
-def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, shop, segments, surplus):
+def tear_record(cluster, shop, segments, surplus):
+    """Kills the primary when its standbys have only a record's beginning. Returns the segment that they wait for."""
     a, b, c = shop.roles()
-    shop.run("insert into t values (1)")
-    inodes = [inode(shop, node) for node in NODES]
-    servers = [shop.postmaster(node) for node in (b, c)]
     with shop.without_wal(a, b, c):
         (start,) = shop.run_directly(a, POSITION)
         names = [segment(shop, start + n * SEGMENT_BYTES) for n in range(segments + 1)]
@@ -43,8 +42,18 @@ def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, sho
                 with path.open("r+b") as file:
                     file.write((shop.path(a) / "data/pg_wal" / name).read_bytes()[:length].ljust(SEGMENT_BYTES, b"\0"))
         cluster.kill(a)
+    return names[-1]
+
+
+@pytest.mark.parametrize(("segments", "surplus"), [(1, 0), (2, 0), (1, 8192)])
+def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, shop, segments, surplus):
+    a, b, c = shop.roles()
+    shop.run("insert into t values (1)")
+    inodes = [inode(shop, node) for node in NODES]
+    servers = [shop.postmaster(node) for node in (b, c)]
+    awaited = tear_record(cluster, shop, segments, surplus)
     subprocess.run(["flock", shop.path(a), "true"], check=True)
-    lose_wal(shop.path(a), names[-1], surplus)
+    lose_wal(shop.path(a), awaited, surplus)
     try:
         shop.run("insert into t values (2)", b)
     finally:
@@ -54,6 +63,44 @@ def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, sho
         eventually("the rows", lambda node=node: shop.run_directly(node, "table t") == [1, 2])
     assert [inode(shop, node) for node in NODES] == inodes
     assert [shop.postmaster(node) for node in (b, c)] == servers
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("segments", [1, 2])
+@pytest.mark.parametrize("keeps_empty_segment", [True, False])
+def test_a_node_is_killed_while_it_drops_a_torn_record(cluster, shop, segments, keeps_empty_segment):
+    def is_empty_segment(path):
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+            page = file.read(8192)
+            return any(page[:40]) and not any(page[40:])
+
+    def is_killed_in_time():
+        a, b, c = shop.roles()
+        inodes = [inode(shop, node) for node in (b, c)]
+        shop.run("truncate t; insert into t values (1)")
+        awaited = tear_record(cluster, shop, segments, 0)
+        paths = {node: shop.path(node) / "data/pg_wal" / awaited for node in (b, c)}
+        victims, deadline = [], time.monotonic() + 10
+        while not victims and time.monotonic() < deadline:
+            time.sleep(0.001)
+            victims = [node for node, path in paths.items() if is_empty_segment(path)]
+        cluster.kill(*victims)
+        left = [paths[node] for node in victims if is_empty_segment(paths[node])]
+        if left and not keeps_empty_segment:
+            left[0].unlink()
+        subprocess.run(["flock", shop.path(a), "true"], check=True)
+        lose_wal(shop.path(a), awaited, 0)
+        cluster.start(*victims, a)
+        primary = shop.roles()[0]
+        # The new timeline grows past that segment.
+        shop.run_directly(primary, f"select pg_logical_emit_message(true, '', repeat('x', {3 * SEGMENT_BYTES}))")
+        shop.run("insert into t values (2)")
+        for node in NODES:
+            eventually("the rows", lambda node=node: shop.run_directly(node, "table t") == [1, 2])
+        assert [inode(shop, node) for node in (b, c)] == inodes
+        return left
+
+    assert any(is_killed_in_time() for _ in range(10))
 
 
 def test_a_handover_does_not_wait_for_another_standbys_replay(cluster, shop):

@@ -358,6 +358,7 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
     cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy, "--logical-decoding")
     with connect(1) as connection:
         connection.execute(SCHEMA)
+        print(f"PostgreSQL {connection.info.server_version // 10000}", flush=True)
     workload = Workload()
     audience = Audience(cluster, workload.problems)
     gaps: dict[str, list[float]] = {}
@@ -379,7 +380,9 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
         )
     logs = "".join(path.read_text() for path in cluster.folder.glob("?.log*"))
     forks = set(re.findall(r"dropping a torn WAL record.*?(\w+/\w+)", logs))
-    print(f"{len(forks)} forks lay across a segment's end")
+    # The space's creation promotes one copy, and clones the others.
+    failovers, clones = logs.count("promoting PostgreSQL") - 1, logs.count("cloning PostgreSQL") - len(NODES) + 1
+    print(f"{failovers} failovers, {clones} clones; {len(forks)} forks lay across a segment's end")
     groups = [group for incident in cluster.ask("incidents")["incidents"] for group in incident["groups"]]
     reported = sum(group.get("wal_bytes_lost") or 0 for group in groups)
     is_admitted = any(group["writes_lost"] != 0 for group in groups)
@@ -396,11 +399,14 @@ def main() -> None:
     parser.add_argument("--strategy", default="consensus")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--rounds", type=int, default=100)
+    parser.add_argument("--postgres-bin", default=os.environ.get("POSTGRES_BIN"))
     options = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="kintsugi-postgres-"))
     print(f"{options.strategy}; a failure leaves the nodes' logs in {directory}", flush=True)
     isolate(directory)
     with RoutedCluster(options.kintsugi, directory, DISK_MEGABYTES) as cluster:
+        if options.postgres_bin:
+            cluster.flags = [*cluster.flags, "--postgres-bin", options.postgres_bin]
         cluster.start(*NODES)
         problems = soak(cluster, options.strategy, options.faults, options.rounds)
     if problems:
