@@ -9,7 +9,7 @@ from psycopg import errors
 
 from harness.nodes import HOST, eventually
 
-DEFAULT = {"user": "default"}
+OPERATOR = {"user": "kintsugi_operator"}
 
 
 def expect_denied(space, login, *statements):
@@ -46,10 +46,11 @@ def test_only_administrators_see_and_end_all_sessions(shop, user):
     web, dba = user("web", "connect"), user("dba", "admin", "*")
     primary, standby, _ = shop.roles()
     expect_powers(shop, dba, web, primary)
-    expect_powers(shop, DEFAULT, web, standby)
+    expect_powers(shop, OPERATOR, web, standby)
     others = [user("local", "admin"), user("writer", "write", "*"), user("kintsugi_operator", "write")]
-    for login in [{}, *others, user("reader", "read"), user("guest", "connect")]:
+    for login in [{}, {"user": "default"}, *others, user("reader", "read"), user("guest", "connect")]:
         expect_no_powers(shop, login, web)
+    assert shop.run("select session_user", user="default") == ["kintsugi_owner"]
     eventually("the addresses to go", lambda: not list(shop.path(primary).glob("run/client-*")))
 
 
@@ -74,7 +75,7 @@ def test_an_administrator_sets_limits_and_dumps_all_rows(shop, user):
 def test_an_administrator_is_no_superuser(shop, user):
     dba = user("dba", "admin", "*")
     node = shop.run_directly(shop.roles()[0], "select pid from pg_stat_replication")[0]
-    for login in [dba, DEFAULT]:
+    for login in [dba, OPERATOR]:
         expect_denied(
             shop,
             login,
@@ -123,15 +124,45 @@ def test_nologin_is_refused_for_a_users_role(cluster, shop, user):
 
 
 def test_an_administrator_has_a_reserved_connection(shop, user):
-    if shop.version < 16:
-        pytest.skip("needs PostgreSQL 16")
-    dba, primary = user("dba", "admin", "*"), shop.roles()[0]
+    dba = user("dba", "admin", "*")
     with contextlib.ExitStack() as sessions:
-        with pytest.raises(psycopg.OperationalError, match="reserved"):
-            [sessions.enter_context(shop.connect(primary)) for _ in range(200)]
-        assert shop.run("select 1", primary, **dba) == [1]
+        direct = {"host": str(shop.path(shop.roles()[0]) / "run"), "user": "kintsugi_owner", "dbname": "shop"}
+        for _ in range(170):
+            sessions.enter_context(psycopg.connect(**direct))
+        for node in shop.roles()[:2]:
+            with pytest.raises(psycopg.OperationalError, match="reserved"):
+                [sessions.enter_context(shop.connect(node)) for _ in range(30)]
+
+        def logs_in():
+            # The nodes' own sessions come and go.
+            with contextlib.suppress(psycopg.OperationalError):
+                return shop.run("select 1", **dba)
+
+        eventually("the administrator's login", logs_in)
 
 
+def test_a_writers_function_gets_no_powers_from_a_backup_or_a_restore(cluster, create, user, tmp_path):
+    space = create("--copies=1")
+    dba, keeper = user("dba", "admin", "*"), user("keeper", "admin", "*")
+    space.run("set role none; create table private ()", **keeper)
+    space.run("""create function note() returns bool language plpgsql as $$ begin
+          assert not pg_has_role(session_user, 'pg_monitor', 'member');
+          if session_user = 'kintsugi_restorer' then
+            create function public.later() returns bool security definer return pg_has_role('pg_monitor', 'usage');
+            alter function public.later owner to dba;
+          end if;
+          return true;
+        end $$;
+        alter table t add check (note()); insert into t values (1)""")
+    cluster.ask("backup", "create", str(tmp_path), "--space", "other")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert space.run("table t") == [1]
+    assert space.run("select pg_has_role(session_user, 'pg_monitor', 'usage')", **dba) == [True]
+    assert space.run("select later()") == [False]
+    assert space.run("select tableowner from pg_tables where tablename = 'private'") == ["keeper"]
+
+
+@pytest.mark.long
 def test_the_powers_survive_a_failover_and_a_restore(cluster, create, user, tmp_path):
     space = create("--set", "max_prepared_transactions=1")
     web, dba, former = user("web", "connect", "other"), user("dba", "admin", "*"), user("former", "admin", "*")

@@ -167,8 +167,7 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
     assert "it needs EXTENSION moddatetime" in refusal(*move, *skips[:-1])
     assert "no such obstacle" in refusal(*move, *skips, "--skip=TABLE public.orders")
     assert space.run("select to_regrole('hr')") == [None]
-    outcome = cluster.ask(*move, *skips)
-    assert (sorted(outcome["skipped"]), outcome["warnings"]) == (names, [])
+    assert sorted(cluster.ask(*move, *skips)["skipped"]) == names
     assert space.run("select total(id) from orders") == [1]
 
 
@@ -187,7 +186,7 @@ def test_extension_schemas_parameters_and_monitoring_grants_move_in(cluster, old
     assert space.run(query, **hr) == ["all6378168"]
 
 
-def test_an_import_analyzes_and_compares_row_counts(cluster, old_server, create):
+def test_an_import_analyzes_and_compares_row_counts(old_server, create, refusal):
     # Loading `orders` adds a row to the other table.
     schema = r"""create table "a ""\log" (id int);
         create function logs() returns bool language sql as 'insert into public."a ""\log" values (1) returning true';
@@ -195,9 +194,10 @@ def test_an_import_analyzes_and_compares_row_counts(cluster, old_server, create)
         alter table orders enable row level security, force row level security"""
     space = create("--copies=1")
     space.run("drop table t")
-    outcome = cluster.ask("space", "import", "other", old_database(old_server, "counted", schema))
+    message = refusal("space", "import", "other", old_database(old_server, "counted", schema))
     assert space.run("select reltuples from pg_class where relname = 'orders'") == [1]
-    assert outcome["warnings"] == [r'public."a ""\log" has 2 rows here, and 1 on the old server']
+    assert "has 2 rows here, and 1 on the old server" in message
+    assert "orders" not in message
 
 
 @pytest.mark.usefixtures("programs")
@@ -208,7 +208,7 @@ def test_an_administrator_imports_all_rows_of_another_space(cluster, shop, creat
     shop.run("alter table jobs.queue enable row level security, force row level security", **app)
     space = create("--copies=1", "--extensions=pg_buffercache")
     space.run("drop table t")
-    assert cluster.ask("space", "import", "other", shop.url(1, **user("dba", "admin", "*")))["warnings"] == []
+    cluster.ask("space", "import", "other", shop.url(1, **user("dba", "admin", "*")))
     space.run("alter table jobs.queue no force row level security", **app)
     assert space.run("table jobs.queue", **app) == [1]
 

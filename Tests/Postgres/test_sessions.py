@@ -5,7 +5,7 @@ import os
 import socket
 import struct
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 from psycopg import errors
@@ -68,6 +68,28 @@ def test_vanished_clients_lose_their_locks_and_a_slow_reader_keeps_them(shop, op
         shop.run(f"set lock_timeout = '{30 if options else 60}s'; select pg_advisory_lock(0), pg_advisory_lock(1)")
         assert [result.ntuples for result in iter(slow.pgconn.get_result, None)] == [20000]
         assert shop.run("select pg_try_advisory_lock(2)") == [False]
+
+
+def test_keepalives_follow_set_reset_and_the_roles_settings(shop, user):
+    settings = ["set tcp_keepalives_idle to '1s'", "set tcp_keepalives_interval = 1", "set tcp_keepalives_count = 2"]
+    web = user("web", "connect")
+    shop.run(";".join(f"alter role web {setting}" for setting in settings), **web)
+    cases = [({}, settings), (web, []), (web, ["set tcp_keepalives_idle = 900", "discard all"])]
+    with ExitStack() as sessions:
+
+        def vanish(node, login, statements, lock):
+            session = sessions.enter_context(closing(shop.connect(node, **login)))
+            for sql in [*statements, f"select pg_advisory_lock_shared({lock})"]:
+                session.execute(sql)
+            deafen(session)
+            return session.info.backend_pid
+
+        patient = vanish(1, web, ["set tcp_keepalives_idle = 900"], 11)
+        for node in shop.roles()[:2]:
+            for login, statements in cases:
+                vanish(node, login, statements, 10)
+        shop.run("set lock_timeout = '30s'; select pg_advisory_lock(10)")
+        assert shop.run(f"select pg_terminate_backend({patient})", **web) == [True]
 
 
 def test_a_session_is_idle_after_a_copy_in_the_extended_protocol(shop):

@@ -1,5 +1,7 @@
 /// Changes what only a superuser could restore of a dump.
 package struct DumpEditor {
+    /// Of the entries so far.
+    package private(set) var owners: Set<String> = []
     private let presentSchemas: Set<[UInt8]>
     private let monitoringFunctions: [String]
 
@@ -9,12 +11,12 @@ package struct DumpEditor {
         self.monitoringFunctions = monitoringFunctions
     }
 
-    package func edit(_ entry: inout DumpEntry) {
+    package mutating func edit(_ entry: inout DumpEntry) {
         let name = entry.name ?? []
+        let owner = String(decoding: entry.owner ?? [], as: UTF8.self)
+        self.owners.insert(owner)
         // Without an owner it stays with the restorer, and goes to the common owner in the end.
-        if [Role.superuser, Role.operators].contains(String(decoding: entry.owner ?? [], as: UTF8.self)) {
-            entry.owner = []
-        }
+        if [Role.superuser, Role.operators].contains(owner) { entry.owner = [] }
         switch entry.kind {
         // An empty path protects a superuser, and would break every function that names a table without its schema.
         case "SEARCHPATH": entry.definition = Array("RESET search_path;\n".utf8)

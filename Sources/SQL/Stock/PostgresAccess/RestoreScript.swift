@@ -19,8 +19,8 @@ package struct RestoreScript {
     package var before: String {
         Self.cleanUp
             + self.block(
-                Self.placeExtensions + self.createRoles + self.applySettings + self.createRestorer
-                    + Self.allowParameters)
+                Self.placeExtensions + self.createRoles + self.applySettings + Self.suspendPowers
+                    + self.createRestorer + Self.allowParameters)
     }
 
     /// Even if the dump has failed.
@@ -34,10 +34,12 @@ package struct RestoreScript {
         END IF; END $$;
         """
 
-    package var after: String {
+    /// - Parameter bystanders: the administrators who own nothing in the dump.
+    package func after(bystanders: [String]) -> String {
         Self.cleanUp
             + self.block(
-                self.applyAttributes + self.applyMemberships + self.applyGrants + Self.applyFunctionGrants
+                Self.disown(bystanders) + self.applyAttributes + self.applyMemberships + self.applyGrants
+                    + Self.applyFunctionGrants
                     + Self.adoptJobs + Self.applySlots)
     }
 
@@ -123,6 +125,12 @@ package struct RestoreScript {
         """
     }
 
+    /// The dump's functions could reach them through the restorer. `RoleState` grants them again when that is gone.
+    private static let suspendPowers = """
+        FOR item IN SELECT member::regrole AS name FROM pg_auth_members WHERE roleid = to_regrole('\(Role.operators)')
+        LOOP EXECUTE format('REVOKE \(Role.operators) FROM %s', item.name); END LOOP;
+        """
+
     /// To give an object away, the restorer must be a member of the new owner, who must be allowed to create it.
     private var createRestorer: String {
         """
@@ -149,6 +157,15 @@ package struct RestoreScript {
     }
 
     // MARK: After
+
+    /// A function or a view that the dump's functions have given to an administrator would have its powers from now on.
+    private static func disown(_ roles: [String]) -> String {
+        """
+        FOR item IN SELECT rolname FROM pg_authid
+          WHERE rolname = ANY (ARRAY[\(roles.map(literal).joined(separator: ", "))]::name[]) AND NOT rolsuper
+        LOOP EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.rolname); END LOOP;
+        """
+    }
 
     private var applyAttributes: String {
         """

@@ -115,9 +115,10 @@ package struct RoleState: Equatable, Sendable {
         return change
     }
 
-    /// Members of the role would share its powers, so it keeps none but a running restore.
+    /// Members of the role would share its powers, so it keeps none. A restore has to be one, and the powers wait for its end.
     private func promotion(on server: Server) -> [String] {
-        let revocations = self.members.filter { $0.member != Role.restorer }.map { $0.revocation(on: server) }
+        guard !self.members.contains(where: { $0.member == Role.restorer }) else { return [] }
+        let revocations = self.members.map { $0.revocation(on: server) }
         let options = server.hasOptions ? " WITH INHERIT TRUE" : ""
         return revocations + (self.powers.isEmpty ? ["GRANT \(Role.operators) TO \(quoted(self.name))\(options)"] : [])
     }

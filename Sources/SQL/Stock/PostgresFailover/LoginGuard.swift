@@ -1,4 +1,3 @@
-import ByteText
 package import PostgresMessages
 
 /// Refuses one session's `ALTER ROLE … NOLOGIN` for a user's role, which the user's next login would undo. No event trigger
@@ -23,23 +22,12 @@ package struct LoginGuard: Sendable {
         try self.editor.edit(bytes) { kind in
             kind == "Q" || kind == "P"
         } replacement: { kind, body in
-            guard Self.hasKeyword(body) else { return nil }
+            guard body.mentions(Self.keyword) else { return nil }
             let text = kind == "P" ? body.drop { $0 != 0 }.dropFirst() : body
             guard let start = Self.refusedStatement(in: text.prefix { $0 != 0 }, isUser) else { return nil }
             let parameterCount: [UInt8] = kind == "P" ? [0, 0] : []
             return MessageEditor.message(kind, Array(body[..<start]) + Self.refusal + parameterCount)
         }
-    }
-
-    /// Spares nearly all queries the lexer.
-    private static func hasKeyword(_ text: ArraySlice<UInt8>) -> Bool {
-        let keyword = Self.keyword
-        var matched = 0
-        for byte in text {
-            matched = byte | 0x20 == keyword[matched] ? matched + 1 : 0
-            if matched == keyword.count { return true }
-        }
-        return false
     }
 
     /// Where the first one starts.
@@ -52,22 +40,11 @@ package struct LoginGuard: Sendable {
             while case .word(let word, _)? = lexer.next() {
                 words.append(word)
                 guard role == nil, words == ["alter", "role"] || words == ["alter", "user"] else { continue }
-                role = Self.takeName(from: &lexer.rest)
+                role = lexer.takeName()
             }
             let setsAttributes = !words.contains { ["set", "reset", "rename", "for"].contains($0) }
             if let role, setsAttributes, words.contains("nologin"), isUser(role) { return start }
         }
         return nil
-    }
-
-    private static func takeName(from text: inout ArraySlice<UInt8>) -> String {
-        let quote = UInt8(ascii: "\"")
-        text = text.drop(while: \.isBlank)
-        let isQuoted = text.first == quote
-        let bytes =
-            isQuoted ? text.dropFirst().prefix { $0 != quote } : text.prefix(while: KeywordLexer.continuesWord)
-        text = text.dropFirst(bytes.count + (isQuoted ? 2 : 0))
-        let name = String(decoding: bytes, as: UTF8.self)
-        return isQuoted ? name : name.lowercased()
     }
 }

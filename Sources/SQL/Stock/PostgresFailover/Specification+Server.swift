@@ -6,6 +6,9 @@ extension Specification {
     /// The node enforces it on a primary, where PostgreSQL would also apply it to the standbys' slots.
     package static let slotLimit = "max_slot_wal_keep_size"
 
+    /// For administrators.
+    package static let reservedConnections = 2
+
     /// From this version on, `CREATEROLE` gives only what its holder has.
     private static let versionWithSafeRoles = 16
     private static let versionWithReservedConnections = 16
@@ -38,7 +41,9 @@ extension Specification {
         var defaults: [String: String] = [:]
         // The owner can then give objects to the roles that it creates, and still use them.
         if self.version >= Self.versionWithSafeRoles { defaults["createrole_self_grant"] = "set, inherit" }
-        if self.version >= Self.versionWithReservedConnections { defaults["reserved_connections"] = "2" }
+        if self.version >= Self.versionWithReservedConnections {
+            defaults["reserved_connections"] = "\(Self.reservedConnections)"
+        }
         if self.settings["shared_preload_libraries"]?.fields(",").map(\.trimmed).contains("pg_cron") == true {
             defaults["cron.database_name"] = database
             defaults["cron.use_background_workers"] = "on"

@@ -90,9 +90,19 @@ struct KeywordLexer {
         return nil
     }
 
+    /// The next word whole and in lower case, or what stands in quotes. Empty if something else is next.
+    mutating func takeName(quote: UInt8 = UInt8(ascii: "\"")) -> String {
+        let text = self.rest.drop(while: \.isBlank)
+        let isQuoted = text.first == quote
+        let bytes = isQuoted ? text.dropFirst().prefix { $0 != quote } : text.prefix(while: Self.continuesWord)
+        self.rest = text.dropFirst(bytes.count + (isQuoted ? 2 : 0))
+        let name = String(decoding: bytes, as: UTF8.self)
+        return isQuoted ? name : name.lowercased()
+    }
+
     private static func beginsWord(_ byte: UInt8) -> Bool { byte.isLetter || byte == UInt8(ascii: "_") || byte >= 0x80 }
 
-    static func continuesWord(_ byte: UInt8) -> Bool {
+    private static func continuesWord(_ byte: UInt8) -> Bool {
         Self.beginsWord(byte) || byte.isDigit || byte == UInt8(ascii: "$")
     }
 
@@ -136,5 +146,17 @@ struct KeywordLexer {
     private mutating func skip(through end: [UInt8]) {
         while !self.rest.isEmpty, !self.rest.starts(with: end) { self.rest.removeFirst() }
         self.rest = self.rest.dropFirst(end.count)
+    }
+}
+
+extension ArraySlice<UInt8> {
+    /// True if a word begins with these small letters, in any case. It spares nearly all queries the lexer.
+    package func mentions(_ letters: [UInt8]) -> Bool {
+        var matched = 0
+        for byte in self {
+            matched = byte | 0x20 == letters[matched] ? matched + 1 : 0
+            if matched == letters.count { return true }
+        }
+        return false
     }
 }

@@ -1,5 +1,7 @@
 import Glibc
 import PostgresAccess
+import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 
@@ -7,27 +9,61 @@ import Replication
 struct ClientPresence {
     /// For which the server may leave the input of a closed connection unread.
     private static let patience = Nanoseconds.seconds(2)
+    private static let settingPrefix = Array("tcp".utf8)
 
     private let client: RoutedClient
-    private let settings: KeepaliveSettings
+    private let defaults: KeepaliveSettings
+    private var settings: KeepaliveSettings
+    private var requests = MessageEditor()
     private var lookedAt = Instant.now
     private var blockedSince: Instant?
 
-    /// Sets the options of the client's socket.
-    init(_ client: RoutedClient) {
-        let settings = KeepaliveSettings(login: client.parameters)
+    /// - Parameter greeting: of a `ServerLogin`. That of an older node reports no settings.
+    init(_ client: RoutedClient, greeting: [PostgresMessage]) {
+        var settings = KeepaliveSettings(login: client.parameters)
+        for report in greeting where report.kind == "S" {
+            let texts = report.body.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
+            if texts.count == 2 { settings.set(texts[0], to: texts[1]) }
+        }
         self.client = client
+        self.defaults = settings
         self.settings = settings
+        self.configureSocket()
+    }
+
+    /// The server cannot be asked for the settings: on a Unix socket it shows them as 0.
+    mutating func clientSent(_ bytes: [UInt8]) throws {
+        self.blockedSince = nil
+        let mayReset = self.settings != self.defaults
+        var changes: [SettingChange] = []
+        _ = try self.requests.edit(bytes) { kind in
+            kind == "Q" || kind == "P"
+        } replacement: { kind, body in
+            guard mayReset || !changes.isEmpty || body.mentions(Self.settingPrefix) else { return nil }
+            let text = kind == "P" ? body.drop { $0 != 0 }.dropFirst() : body
+            changes += SettingChange.all(in: text.prefix { $0 != 0 })
+            return nil
+        }
+        for change in changes {
+            switch change {
+            case .set(let name, let value): self.settings.set(name, to: value)
+            case .reset(let name): self.settings.set(name, to: self.defaults.given[name])
+            case .resetAll: self.settings = self.defaults
+            }
+        }
+        if !changes.isEmpty { self.configureSocket() }
+    }
+
+    private func configureSocket() {
+        let settings = self.settings
         let options: [(name: Int32, value: Int32)] = [
             (TCP_KEEPIDLE, settings.idleSeconds), (TCP_KEEPINTVL, settings.intervalSeconds),
             (TCP_KEEPCNT, settings.count), (TCP_USER_TIMEOUT, settings.userTimeoutMilliseconds),
         ]
         for var option in options {
-            setsockopt(client.connection.socket, Int32(IPPROTO_TCP), option.name, &option.value, 4)
+            setsockopt(self.client.connection.socket, Int32(IPPROTO_TCP), option.name, &option.value, 4)
         }
     }
-
-    mutating func requestPassed() { self.blockedSince = nil }
 
     /// What a client has sent before it closed is still passed on, and the relay ends by itself after the last byte.
     mutating func isOver(server: Wire, now: Instant) -> Bool {

@@ -90,9 +90,9 @@ struct ClientSession {
         return nil
     }
 
-    /// Applications use the node's password under any name, and stay the common owner.
-    private var isDefaultAdministrator: Bool {
-        self.client.user == nil && self.client.isAdministrator && self.client.parameters["user"] == Account.defaultName
+    /// Applications use the node's password under any other name, and stay the common owner.
+    private var asksForOperator: Bool {
+        self.client.user == nil && self.client.isAdministrator && self.client.parameters["user"] == Role.operators
             && !self.isStream && self.space.shared.quietly { $0.view.knowsOperators }
     }
 
@@ -100,7 +100,7 @@ struct ClientSession {
     private var parameters: [String: String] {
         var parameters = self.client.parameters
         parameters["user"] = Role.shared(by: self.client.right) ?? self.client.user?.name
-        if self.isDefaultAdministrator { parameters["user"] = Role.operators }
+        if self.asksForOperator { parameters["user"] = Role.operators }
         parameters[ClientAddress.parameter] = ClientAddress.text(of: self.client.connection.socket)
         parameters["database"] = self.space.name
         // The session behaves alike when no standby has taken it.
@@ -115,7 +115,7 @@ struct ClientSession {
         let wire = try self.space.connect(self.isStream ? .changes : .session, record, as: self.client.user)
         var backend = Backend(wire: wire, record: record, node: record.primary, gate: gate)
         try self.greet(&backend, isDirect: isDirect, keepWaiting)
-        try gate?.hold()
+        try gate?.hold(for: .visible)
         return backend
     }
 
@@ -151,9 +151,10 @@ struct ClientSession {
             guard let refusal = failure.refusalOfLogin else { throw failure }
             return backend.greeting = [refusal]
         }
-        backend.greeting = try backend.wire.startSession(parameters, keepWaiting)
-        guard isDirect else { return }
-        backend.address = ClientAddress(login: parameters, greeting: backend.greeting, in: self.space.directory)
+        guard isDirect else { return backend.greeting = try backend.wire.startSession(parameters, keepWaiting) }
+        let login = try ServerLogin(parameters, at: backend.wire, of: self.space, keepWaiting)
+        backend.greeting = login.greeting
+        backend.address = login.address
     }
 
     // MARK: Relaying
@@ -165,7 +166,7 @@ struct ClientSession {
         // A stream is one endless request.
         let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
         let source = RequestSource(.postgres, space: self.space.name)
-        var presence = ClientPresence(self.client)
+        var presence = ClientPresence(self.client, greeting: backend.greeting)
         let isWanted = {
             guard self.client.hasRights(), !presence.isOver(server: backend.wire, now: .now) else { return false }
             let isBusy = !self.isStream && (!conversation.isIdle || conversation.isInTransaction)
@@ -173,7 +174,7 @@ struct ClientSession {
         }
         var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
         relay.onRequest = { bytes in
-            presence.requestPassed()
+            try presence.clientSent(bytes)
             if conversation.isIdle { arrival = monotonicNow() }
             try conversation.clientSent(bytes)
         }

@@ -32,16 +32,19 @@ struct DumpRestore {
         var dump = try DumpReader(reading: next)
         let script = RestoreScript(
             dump.header, isImport: self.isImport, allowsRoles: self.space.record.specification?.rolesRule == true)
-        let editor: DumpEditor
+        var editor: DumpEditor
         do { editor = try self.prepare(script) } catch let failure as Failure where failure.code != nil {
             throw Refused(description: failure.description)
         }
-        do { try self.load(&dump, editor) } catch {
+        let outcome = Result { try self.load(&dump, &editor) }
+        let bystanders = RoleKeeper.administrators(of: self.space).filter { !editor.owners.contains($0) }
+        let after = script.after(bystanders: bystanders)
+        if case .failure(let error) = outcome {
             // What a restore has brought back is worth its roles' memberships.
-            try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : script.after)
+            try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : after)
             throw self.isImport && self.tools.keepWaiting() ? Refused(description: "\(error)") : error
         }
-        try self.runAsSuperuser(script.after)
+        try self.runAsSuperuser(after)
         if !self.isImport { try self.inheritSlots() }
     }
 
@@ -78,7 +81,7 @@ struct DumpRestore {
     }
 
     /// A restore goes on after an error, so that one object does not cost the others. An import has its original, and stops.
-    private func load(_ dump: inout DumpReader, _ editor: DumpEditor) throws {
+    private func load(_ dump: inout DumpReader, _ editor: inout DumpEditor) throws {
         // The restorer bypasses policies. A materialized view is refreshed as its owner, for whom they must hold as usual.
         var options = ["--enable-row-security"]
         if !dump.header.hasRoles { options.append("--no-owner") }

@@ -77,6 +77,10 @@ final class RoleKeeper: Sendable {
         space.node.authenticator.table.right(of: role, in: space.name) != nil
     }
 
+    static func administrators(of space: PostgresSpace) -> [String] {
+        space.node.authenticator.table.accounts.filter { $0.isAdministrator && !Role.isReserved($0.name) }.map(\.name)
+    }
+
     func isSetUp(in term: Int) -> Bool { self.progress(in: term).mark != nil }
 
     /// Runs `body` while no role is changed.
@@ -187,6 +191,10 @@ final class RoleKeeper: Sendable {
             guard mayWait() else { throw Failure("the standby has an outdated role for the user") }
             usleep(20_000)
         }
+    }
+
+    func ask(_ query: String, at space: PostgresSpace) throws -> [String] {
+        try self.session.use(at: space) { try $0.run(query) }
     }
 
     private static func parameters(for name: String, _ settings: SharedSettings, _ given: [String: String])

@@ -190,8 +190,7 @@ final class RunningPostgres {
     private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
-        // They came with the same protocol version.
-        view.knowsOperators = self.host.hasAgreed(on: .crashContainment)
+        view.knowsOperators = self.host.hasAgreed(on: .postgresOperators)
         view.knowsRoles = self.host.hasAgreed(on: .postgresRoles)
         view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)

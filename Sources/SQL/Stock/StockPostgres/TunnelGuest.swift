@@ -68,11 +68,10 @@ struct TunnelGuest {
                 for: self.request.user, given: Self.parameters(of: client), at: self.space, isStandby: self.gate == nil)
         }
         let keepWaiting = within(.seconds(30), while: self.isWanted)
-        let greeting = try self.server.startSession(parameters, keepWaiting)
-        let address = ClientAddress(login: parameters, greeting: greeting, in: self.space.directory)
-        try self.gate?.hold()
-        try client.write(greeting.flatMap(\.bytes), keepWaiting)
-        withExtendedLifetime(address) { converse() }
+        let login = try ServerLogin(parameters, at: self.server, of: self.space, keepWaiting)
+        try self.gate?.hold(for: .visible)
+        try client.write(login.greeting.flatMap(\.bytes), keepWaiting)
+        if login.greeting.last?.kind == "Z" { withExtendedLifetime(login) { converse() } }
     }
 
     /// After other failures the client's node tries again.

@@ -1,5 +1,6 @@
 import BackupFormat
 import Client
+import PostgresAccess
 
 /// A space of stock PostgreSQL: an archive in `pg_dump`'s custom format, which the primary's node writes and reads.
 struct PostgresContents: SpaceContents {
@@ -49,7 +50,7 @@ struct PostgresContents: SpaceContents {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
         var access = self.cluster.access
-        if asAdministrator, access.user == nil { access.user = "default" }
+        if asAdministrator, access.user == nil { access.user = Role.operators }
         let client = try PostgresClient(
             host: address.host, port: address.port, database: self.name, access: access,
             timeoutMilliseconds: 60_000, parameters: forSQL ? [:] : ["kintsugi.archive": "on"])

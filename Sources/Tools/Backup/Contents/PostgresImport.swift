@@ -15,8 +15,6 @@ package struct PostgresImport {
         /// Each is `MEMBER in ROLE`.
         package var omitted_memberships: [String]
         package var skipped: [String]
-        /// Empty if the tables are analyzed, and have as many rows as on the old server.
-        package var warnings: [String]
     }
 
     package struct Failure: Error, CustomStringConvertible {
@@ -52,6 +50,7 @@ package struct PostgresImport {
         """
     private static let setup = """
         SET client_encoding = 'UTF8'; SET statement_timeout = 0; SET row_security = off; SET search_path = pg_catalog;
+        SET default_transaction_read_only = on;
         """
 
     private let source: String
@@ -62,14 +61,15 @@ package struct PostgresImport {
         self.contents = PostgresContents(cluster: cluster, name: name)
     }
 
-    package func run(skipping skips: [String]) throws -> Outcome {
+    /// There are no problems if the tables are analyzed, and have as many rows as on the old server.
+    package func run(skipping skips: [String]) throws -> (Outcome, problems: [String]) {
         let header = try self.ask(DumpHeader.query())
         let summary: Summary = try Self.decoded(header)
         let options = [
             "--format=custom", "--compress=0", "--no-tablespaces", "--no-publications", "--no-subscriptions",
         ]
         let role = try self.ask(Self.roleQuery).isEmpty ? nil : Role.operators
-        let extensions = try self.contents.connect(60_000, forSQL: true).column(ImportCheck.extensionsQuery)
+        let extensions = try self.availableExtensions()
         var check = try ImportCheck(Self.decoded(self.ask(ImportCheck.query(extensions: extensions))), skipping: skips)
         let output = try ProgramOutput(
             ["pg_dump", "--dbname", self.source] + options + (role.map { ["--role", $0] } ?? []))
@@ -91,11 +91,18 @@ package struct PostgresImport {
             throw Failure(
                 description: "The import was interrupted: \(error.description). Drop the space, create it, and repeat.")
         }
-        return Outcome(
+        let outcome = Outcome(
             tables: summary.tables, roles: summary.roles.map(\.name),
             superusers: summary.roles.filter(\.superuser).map(\.name),
             omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" },
-            skipped: check.skipped, warnings: self.finish(sourceRole: role))
+            skipped: check.skipped)
+        return (outcome, self.finish(sourceRole: role))
+    }
+
+    private func availableExtensions() throws -> [String] {
+        let space = try self.contents.connect(60_000, forSQL: true)
+        try space.run(Self.setup)
+        return try space.column(ImportCheck.extensionsQuery)
     }
 
     private static func decoded<Answer: Decodable>(_ json: [UInt8]) throws -> Answer {
@@ -113,30 +120,34 @@ package struct PostgresImport {
             description: "Nothing is imported. Resolve each of these, or skip it:\n" + lines.joined(separator: "\n"))
     }
 
-    /// Analyzes the tables, and counts their rows on both sides. The import stands by now, so this returns warnings.
+    /// Analyzes the tables, and counts their rows on both sides. The import stands by now, so this returns problems.
     private func finish(sourceRole: String?) -> [String] {
-        var warnings: [String] = []
+        var problems: [String] = []
         do {
             let space = try self.contents.connect(Self.timeoutMilliseconds, forSQL: true, asAdministrator: true)
-            try space.run("SET statement_timeout = 0")
+            // Both call the functions of indexes, which must not change anything in an administrator's name.
+            try space.run("SET statement_timeout = 0; SET default_transaction_read_only = on")
             try space.run("ANALYZE")
-            try space.run(Self.setup + space.column(Self.roleQuery).map { "SET ROLE \($0)" }.joined())
+            try space.run(Self.setup)
+            for role in try space.column(Self.roleQuery) { try space.run("SET ROLE \(role)") }
             let tables = try space.column("SELECT oid::regclass FROM \(DumpHeader.ownTables)")
             for first in stride(from: 0, to: tables.count, by: Self.tablesPerQuery) {
                 let names = tables[first...].prefix(Self.tablesPerQuery)
                 let query =
                     "SELECT " + names.map { "(SELECT count(*) FROM ONLY \($0))" }.joined(separator: " || ' ' || ")
                 let old = String(decoding: try self.ask(query, as: sourceRole), as: UTF8.self).fields(" ")
+                try space.run("BEGIN READ ONLY")
                 let new = try space.column(query).joined().fields(" ")
+                try space.run("ROLLBACK")
                 for (name, (old, new)) in zip(names, zip(old, new)) where old != new {
-                    warnings.append("\(name) has \(new) rows here, and \(old) on the old server")
+                    problems.append("\(name) has \(new) rows here, and \(old) on the old server")
                 }
             }
         } catch {
-            warnings.append(
+            problems.append(
                 "not all tables were analyzed and compared: \(error is Failure ? "psql has failed" : "\(error)")")
         }
-        return warnings
+        return problems
     }
 
     /// How the old database sorts text, as a space's locale. Nil if it does so by code point.

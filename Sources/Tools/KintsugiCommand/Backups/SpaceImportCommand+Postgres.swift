@@ -16,14 +16,26 @@ extension SpaceCommand.Import {
                     + "--extensions and --locale.")
         }
         let outcome: PostgresImport.Outcome
+        let problems: [String]
         do {
             let move = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient())
             if !self.changeLocale { try Self.expect(locale: move.sourceLocale() ?? "C", in: space) }
-            outcome = try move.run(skipping: self.skip)
+            (outcome, problems) = try move.run(skipping: self.skip)
         } catch let failure as PostgresImport.Failure {
             throw CommandFailure(code: 1, message: failure.description)
         }
-        for warning in outcome.warnings { note("Warning: \(warning.escapedForTerminal()).") }
+        guard problems.isEmpty else {
+            if !self.target.json { self.show(outcome) }
+            let lines = problems.map { "\n  " + $0.escapedForTerminal() }.joined()
+            throw CommandFailure(
+                code: 1,
+                message: "The space keeps the import, but it failed its check:\(lines)\n"
+                    + "If the old server still has writers, stop them and import into a new space.")
+        }
+        self.show(outcome)
+    }
+
+    private func show(_ outcome: PostgresImport.Outcome) {
         guard !self.target.json else { return print(encoded(outcome)) }
         print("imported \(self.name): \(outcome.tables) tables, \(outcome.roles.count) roles")
         let omissions = [
