@@ -27,7 +27,7 @@ import psycopg
 
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
 from harness.nodes import NODES, eventually
-from harness.sickness import lose_wal, postmaster, replayer, stopped
+from harness.sickness import SEGMENT_BYTES, lose_wal, postmaster, replayer, stopped
 from harness.streams import Consumer
 
 # It has no type annotations.
@@ -47,7 +47,7 @@ SCHEMA = f"""
     create table list (key int primary key, items int[])"""
 APPEND = "insert into list values (%s, array[%s]) on conflict (key) do update set items = list.items || excluded.items"
 BULK_WRITE = b"""begin; insert into imported select generate_series(1, 1000);
-    select pg_logical_emit_message(true, '', repeat('x', 5000000)) from generate_series(1, 8)"""
+    select pg_logical_emit_message(true, '', repeat('x', 16000000)) from generate_series(1, 2)"""
 UNBALANCED = """select id from account a where balance <>
     (select count(*) from transfer where target = a.id) - (select count(*) from transfer where source = a.id)"""
 
@@ -257,6 +257,9 @@ class Sickness:
     def copy(self, node: int) -> Path:
         return next((self.cluster.data(node) / "postgres").iterdir())
 
+    def superuser(self, node: int) -> psycopg.Connection[Any]:
+        return psycopg.connect(host=str(self.copy(node) / "run"), user="kintsugi_admin", dbname="bank", autocommit=True)
+
     def space(self) -> Any:
         result = self.cluster.attempt("space", "list", "--json", at=self.third)
         return json.loads(result.stdout)["spaces"][-1] if result.returncode == 0 else {}
@@ -316,10 +319,13 @@ class Sickness:
 
     @contextlib.contextmanager
     def writing_in_bulk(self) -> Iterator[int]:
-        """Yields the backend. Its records are longer than a segment, so the flushed WAL mostly ends within one."""
-        with contextlib.closing(connect(self.primary)) as importer:
+        """Yields the backend when a standby has a segment's end. That mostly lies within one of its long records."""
+        query = f"select div(pg_last_wal_receive_lsn() - '0/0', {SEGMENT_BYTES})"
+        with contextlib.closing(connect(self.primary)) as importer, self.superuser(self.standby) as standby:
+            segment, deadline = standby.execute(query).fetchone(), time.monotonic() + 10
             importer.pgconn.send_query(BULK_WRITE)
-            time.sleep(random.uniform(0.05, 0.3))
+            while standby.execute(query).fetchone() == segment and time.monotonic() < deadline:
+                time.sleep(0.005)
             yield importer.info.backend_pid
 
     def bulk_write(self) -> None:
@@ -342,8 +348,7 @@ class Sickness:
         with contextlib.closing(connect(self.primary)) as importer:
             importer.execute("begin;" + "savepoint s; insert into imported values (1);" * 100)
             for node in (self.primary, self.standby):
-                server = str(self.copy(node) / "run")
-                with psycopg.connect(host=server, user="kintsugi_admin", dbname="bank") as superuser:
+                with self.superuser(node) as superuser:
                     superuser.execute("checkpoint")
                 self.workload.await_commits()
             self.cluster.kill(self.standby)
