@@ -27,7 +27,7 @@ import psycopg
 
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
 from harness.nodes import NODES, eventually
-from harness.sickness import lose_wal, postmaster, replayer, stopped
+from harness.sickness import SEGMENT_BYTES, lose_wal, postmaster, replayer, stopped
 from harness.streams import Consumer
 
 # It has no type annotations.
@@ -47,7 +47,7 @@ SCHEMA = f"""
     create table list (key int primary key, items int[])"""
 APPEND = "insert into list values (%s, array[%s]) on conflict (key) do update set items = list.items || excluded.items"
 BULK_WRITE = b"""begin; insert into imported select generate_series(1, 1000);
-    select pg_logical_emit_message(true, '', repeat('x', 5000000)) from generate_series(1, 8)"""
+    select pg_logical_emit_message(true, '', repeat('x', 16000000)) from generate_series(1, 2)"""
 UNBALANCED = """select id from account a where balance <>
     (select count(*) from transfer where target = a.id) - (select count(*) from transfer where source = a.id)"""
 
@@ -257,6 +257,9 @@ class Sickness:
     def copy(self, node: int) -> Path:
         return next((self.cluster.data(node) / "postgres").iterdir())
 
+    def superuser(self, node: int) -> psycopg.Connection[Any]:
+        return psycopg.connect(host=str(self.copy(node) / "run"), user="kintsugi_admin", dbname="bank", autocommit=True)
+
     def space(self) -> Any:
         result = self.cluster.attempt("space", "list", "--json", at=self.third)
         return json.loads(result.stdout)["spaces"][-1] if result.returncode == 0 else {}
@@ -316,10 +319,13 @@ class Sickness:
 
     @contextlib.contextmanager
     def writing_in_bulk(self) -> Iterator[int]:
-        """Yields the backend. Its records are longer than a segment, so the flushed WAL mostly ends within one."""
-        with contextlib.closing(connect(self.primary)) as importer:
+        """Yields the backend when a standby has a segment's end. That mostly lies within one of its long records."""
+        query = f"select div(pg_last_wal_receive_lsn() - '0/0', {SEGMENT_BYTES})"
+        with contextlib.closing(connect(self.primary)) as importer, self.superuser(self.standby) as standby:
+            segment, deadline = standby.execute(query).fetchone(), time.monotonic() + 10
             importer.pgconn.send_query(BULK_WRITE)
-            time.sleep(random.uniform(0.05, 0.3))
+            while standby.execute(query).fetchone() == segment and time.monotonic() < deadline:
+                time.sleep(0.005)
             yield importer.info.backend_pid
 
     def bulk_write(self) -> None:
@@ -342,8 +348,7 @@ class Sickness:
         with contextlib.closing(connect(self.primary)) as importer:
             importer.execute("begin;" + "savepoint s; insert into imported values (1);" * 100)
             for node in (self.primary, self.standby):
-                server = str(self.copy(node) / "run")
-                with psycopg.connect(host=server, user="kintsugi_admin", dbname="bank") as superuser:
+                with self.superuser(node) as superuser:
                     superuser.execute("checkpoint")
                 self.workload.await_commits()
             self.cluster.kill(self.standby)
@@ -358,6 +363,7 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
     cluster.insist("space", "create", "bank", "--kind", "postgres", "--strategy", strategy, "--logical-decoding")
     with connect(1) as connection:
         connection.execute(SCHEMA)
+        print(f"PostgreSQL {connection.info.server_version // 10000}", flush=True)
     workload = Workload()
     audience = Audience(cluster, workload.problems)
     gaps: dict[str, list[float]] = {}
@@ -379,7 +385,9 @@ def soak(cluster: RoutedCluster, strategy: str, faults: list[str], rounds: int) 
         )
     logs = "".join(path.read_text() for path in cluster.folder.glob("?.log*"))
     forks = set(re.findall(r"dropping a torn WAL record.*?(\w+/\w+)", logs))
-    print(f"{len(forks)} forks lay across a segment's end")
+    # The space's creation promotes one copy, and clones the others.
+    failovers, clones = logs.count("promoting PostgreSQL") - 1, logs.count("cloning PostgreSQL") - len(NODES) + 1
+    print(f"{failovers} failovers, {clones} clones; {len(forks)} forks lay across a segment's end")
     groups = [group for incident in cluster.ask("incidents")["incidents"] for group in incident["groups"]]
     reported = sum(group.get("wal_bytes_lost") or 0 for group in groups)
     is_admitted = any(group["writes_lost"] != 0 for group in groups)
@@ -396,11 +404,14 @@ def main() -> None:
     parser.add_argument("--strategy", default="consensus")
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
     parser.add_argument("--rounds", type=int, default=100)
+    parser.add_argument("--postgres-bin", default=os.environ.get("POSTGRES_BIN"))
     options = parser.parse_args()
     directory = Path(tempfile.mkdtemp(prefix="kintsugi-postgres-"))
     print(f"{options.strategy}; a failure leaves the nodes' logs in {directory}", flush=True)
     isolate(directory)
     with RoutedCluster(options.kintsugi, directory, DISK_MEGABYTES) as cluster:
+        if options.postgres_bin:
+            cluster.flags = [*cluster.flags, "--postgres-bin", options.postgres_bin]
         cluster.start(*NODES)
         problems = soak(cluster, options.strategy, options.faults, options.rounds)
     if problems:

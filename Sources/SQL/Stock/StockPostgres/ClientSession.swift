@@ -20,6 +20,8 @@ struct ClientSession {
         var gate: CommitGate?
         /// Up to `ReadyForQuery`, or an error.
         var greeting: [PostgresMessage] = []
+        /// If the server is this node's.
+        var address: ClientAddress?
 
         var isStandby: Bool { self.node != self.record.primary }
     }
@@ -88,10 +90,18 @@ struct ClientSession {
         return nil
     }
 
+    /// Applications use the node's password under any other name, and stay the common owner.
+    private var asksForOperator: Bool {
+        self.client.user == nil && self.client.isAdministrator && self.client.parameters["user"] == Role.operators
+            && !self.isStream && self.space.shared.quietly { $0.view.knowsOperators }
+    }
+
     /// With the shared role, which the server's node replaces for a user.
     private var parameters: [String: String] {
         var parameters = self.client.parameters
         parameters["user"] = Role.shared(by: self.client.right) ?? self.client.user?.name
+        if self.asksForOperator { parameters["user"] = Role.operators }
+        parameters[ClientAddress.parameter] = ClientAddress.text(of: self.client.connection.socket)
         parameters["database"] = self.space.name
         // The session behaves alike when no standby has taken it.
         if self.client.readsStale, !self.isStream { parameters["default_transaction_read_only"] = "on" }
@@ -105,7 +115,7 @@ struct ClientSession {
         let wire = try self.space.connect(self.isStream ? .changes : .session, record, as: self.client.user)
         var backend = Backend(wire: wire, record: record, node: record.primary, gate: gate)
         try self.greet(&backend, isDirect: isDirect, keepWaiting)
-        try gate?.hold()
+        try gate?.hold(for: .visible)
         return backend
     }
 
@@ -141,7 +151,10 @@ struct ClientSession {
             guard let refusal = failure.refusalOfLogin else { throw failure }
             return backend.greeting = [refusal]
         }
-        backend.greeting = try backend.wire.startSession(parameters, keepWaiting)
+        guard isDirect else { return backend.greeting = try backend.wire.startSession(parameters, keepWaiting) }
+        let login = try ServerLogin(parameters, at: backend.wire, of: self.space, keepWaiting)
+        backend.greeting = login.greeting
+        backend.address = login.address
     }
 
     // MARK: Relaying
@@ -153,7 +166,7 @@ struct ClientSession {
         // A stream is one endless request.
         let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
         let source = RequestSource(.postgres, space: self.space.name)
-        var presence = ClientPresence(self.client)
+        var presence = ClientPresence(self.client, greeting: backend.greeting)
         let isWanted = {
             guard self.client.hasRights(), !presence.isOver(server: backend.wire, now: .now) else { return false }
             let isBusy = !self.isStream && (!conversation.isIdle || conversation.isInTransaction)
@@ -161,7 +174,7 @@ struct ClientSession {
         }
         var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
         relay.onRequest = { bytes in
-            presence.requestPassed()
+            try presence.clientSent(bytes)
             if conversation.isIdle { arrival = monotonicNow() }
             try conversation.clientSent(bytes)
         }

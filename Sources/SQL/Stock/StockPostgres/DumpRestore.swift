@@ -32,16 +32,19 @@ struct DumpRestore {
         var dump = try DumpReader(reading: next)
         let script = RestoreScript(
             dump.header, isImport: self.isImport, allowsRoles: self.space.record.specification?.rolesRule == true)
-        let editor: DumpEditor
+        var editor: DumpEditor
         do { editor = try self.prepare(script) } catch let failure as Failure where failure.code != nil {
             throw Refused(description: failure.description)
         }
-        do { try self.load(&dump, editor) } catch {
+        let outcome = Result { try self.load(&dump, &editor) }
+        let bystanders = RoleKeeper.administrators(of: self.space).filter { !editor.owners.contains($0) }
+        let after = script.after(bystanders: bystanders)
+        if case .failure(let error) = outcome {
             // What a restore has brought back is worth its roles' memberships.
-            try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : script.after)
-            throw self.isImport && self.tools.keepWaiting() ? Refused(description: Self.explained(error)) : error
+            try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : after)
+            throw self.isImport && self.tools.keepWaiting() ? Refused(description: "\(error)") : error
         }
-        try self.runAsSuperuser(script.after)
+        try self.runAsSuperuser(after)
         if !self.isImport { try self.inheritSlots() }
     }
 
@@ -71,12 +74,14 @@ struct DumpRestore {
             }
         }
         let schemas = try sql.rows(of: "SELECT nspname FROM pg_namespace WHERE nspowner = '\(Role.superuser)'::regrole")
+        let functions = try sql.rows(of: "SELECT proname FROM pg_proc WHERE oid IN (\(DumpHeader.monitoringFunctions))")
         try self.runAsSuperuser(script.before)
-        return DumpEditor(presentSchemas: schemas.compactMap(\.first))
+        return DumpEditor(
+            presentSchemas: schemas.compactMap(\.first), monitoringFunctions: functions.compactMap(\.first))
     }
 
     /// A restore goes on after an error, so that one object does not cost the others. An import has its original, and stops.
-    private func load(_ dump: inout DumpReader, _ editor: DumpEditor) throws {
+    private func load(_ dump: inout DumpReader, _ editor: inout DumpEditor) throws {
         // The restorer bypasses policies. A materialized view is refreshed as its owner, for whom they must hold as usual.
         var options = ["--enable-row-security"]
         if !dump.header.hasRoles { options.append("--no-owner") }
@@ -98,11 +103,5 @@ struct DumpRestore {
         try self.space.roles.exclusively(at: self.space) {
             try AdminSession(self.space.directory.connect(), in: self.space).run(script, self.tools.keepWaiting)
         }
-    }
-
-    private static func explained(_ error: any Error) -> String {
-        let text = "\(error)"
-        guard text.contains("to create extension") else { return text }
-        return text + "\nInstall that extension first, with `kintsugi space alter NAME --extensions`."
     }
 }

@@ -1,5 +1,6 @@
 import BackupFormat
 import Client
+import PostgresAccess
 
 /// A space of stock PostgreSQL: an archive in `pg_dump`'s custom format, which the primary's node writes and reads.
 struct PostgresContents: SpaceContents {
@@ -44,12 +45,14 @@ struct PostgresContents: SpaceContents {
         if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
     }
 
-    func connect(_ timeout: Int, forSQL: Bool = false) throws -> PostgresClient {
+    func connect(_ timeout: Int, forSQL: Bool = false, asAdministrator: Bool = false) throws -> PostgresClient {
         guard let address = try self.cluster.preferred().address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
+        var access = self.cluster.access
+        if asAdministrator, access.user == nil { access.user = Role.operators }
         let client = try PostgresClient(
-            host: address.host, port: address.port, database: self.name, access: self.cluster.access,
+            host: address.host, port: address.port, database: self.name, access: access,
             timeoutMilliseconds: 60_000, parameters: forSQL ? [:] : ["kintsugi.archive": "on"])
         client.limit(timeout)
         return client

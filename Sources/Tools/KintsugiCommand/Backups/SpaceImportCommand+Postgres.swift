@@ -16,18 +16,32 @@ extension SpaceCommand.Import {
                     + "--extensions and --locale.")
         }
         let outcome: PostgresImport.Outcome
+        let problems: [String]
         do {
             let move = try PostgresImport(from: self.file, into: self.name, of: self.target.backupClient())
             if !self.changeLocale { try Self.expect(locale: move.sourceLocale() ?? "C", in: space) }
-            outcome = try move.run()
+            (outcome, problems) = try move.run(skipping: self.skip)
         } catch let failure as PostgresImport.Failure {
             throw CommandFailure(code: 1, message: failure.description)
         }
+        guard problems.isEmpty else {
+            if !self.target.json { self.show(outcome) }
+            let lines = problems.map { "\n  " + $0.escapedForTerminal() }.joined()
+            throw CommandFailure(
+                code: 1,
+                message: "The space keeps the import, but it failed its check:\(lines)\n"
+                    + "If the old server still has writers, stop them and import into a new space.")
+        }
+        self.show(outcome)
+    }
+
+    private func show(_ outcome: PostgresImport.Outcome) {
         guard !self.target.json else { return print(encoded(outcome)) }
         print("imported \(self.name): \(outcome.tables) tables, \(outcome.roles.count) roles")
         let omissions = [
             ("these are no longer superusers", outcome.superusers),
             ("these memberships are left out", outcome.omitted_memberships),
+            ("these are skipped", outcome.skipped),
         ]
         for (what, names) in omissions where !names.isEmpty {
             note("Warning: \(what): \(names.joined(separator: ", ").escapedForTerminal()).")
