@@ -60,7 +60,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | SKIP name ACCEPT-LOSS | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | UPGRADE name version [DRY-RUN] | SKIP name ACCEPT-LOSS | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -78,6 +78,11 @@ extension SpaceRequest {
         case ("REBUILD", 3):
             guard let node = Int(words[2]) else { throw Self.usage }
             self = .rebuild(name: words[1], node: node)
+        case ("UPGRADE", 3...4):
+            guard let version = Int(words[2]), words.count == 3 || words[3].uppercased() == "DRY-RUN" else {
+                throw Self.usage
+            }
+            self = .upgrade(name: words[1], version: version, isDryRun: words.count == 4)
         case ("CREATE", 2...):
             let (kind, settings) = try Self.options(words.dropFirst(2))
             self = .create(name: words[1], kind: kind, settings: settings)
@@ -142,6 +147,8 @@ extension SpaceRequest {
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
         case .skip(let name): ["SKIP", name, "ACCEPT-LOSS"]
         case .rebuild(let name, let node): ["REBUILD", name, "\(node)"]
+        case .upgrade(let name, let version, let isDryRun):
+            ["UPGRADE", name, "\(version)"] + (isDryRun ? ["DRY-RUN"] : [])
         case .create(let name, nil, let settings): ["CREATE", name] + settings.words
         case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind] + settings.words
         case .alter(let name, let settings): ["ALTER", name] + settings.words

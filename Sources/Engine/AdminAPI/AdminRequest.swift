@@ -45,6 +45,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case recover(name: String, compared: [Int])
     /// Clones that node's copy of a space of kind `postgres` again.
     case rebuild(name: String, node: Int)
+    /// Begins to take a space of kind `postgres` to that major version.
+    case upgrade(name: String, version: Int, isDryRun: Bool)
     /// Accepts the loss of the command that the space has halted before.
     case skip(name: String)
 }

@@ -34,6 +34,7 @@ package struct PostgresInfo: Codable, Equatable, Sendable {
     package var lost_slots: [String]?
     /// The node whose copy `space rebuild` has yet to replace.
     package var rebuilding: Int?
+    package var upgrade: PostgresUpgrade?
 
     package init() {}
 }

@@ -19,6 +19,8 @@ package protocol SupervisingService: RunningService {
     func recover(_ space: GroupID, _ completion: @escaping AdminCompletion)
     /// Has that node's copy cloned again. Completes with nil once that is decided.
     func rebuild(_ space: GroupID, on node: Int, _ done: @escaping (AdminError?) -> Void)
+    /// Completes with nil once the upgrade has begun.
+    func upgrade(_ space: GroupID, to version: Int, isDryRun: Bool, _ done: @escaping (AdminError?) -> Void)
     func amend(_ info: inout SpaceInfo, of space: GroupID)
     func amend(_ status: inout ScrubStatus, startsPass: Bool)
     /// Returns why the node's copies cannot move, if so.

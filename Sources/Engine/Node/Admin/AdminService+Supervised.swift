@@ -33,6 +33,11 @@ extension AdminService {
         case .recover(let name, _):
             guard let space = space(name) else { return false }
             self.recover(space.group.id, with: supervisor, completion)
+        case .upgrade(let name, let version, let isDryRun):
+            guard let space = space(name) else { return false }
+            supervisor.upgrade(space.group.id, to: version, isDryRun: isDryRun) { error in
+                completion(error.map { .failure($0) } ?? .success(self.list([space])))
+            }
         case .rebuild(let name, let node):
             guard let space = space(name) else { return false }
             supervisor.rebuild(space.group.id, on: node) { error in
