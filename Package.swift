@@ -136,7 +136,7 @@ let stock = folder(
     [
         layer("PostgresAccess", ["Accounts", "ByteText", "PostgresMessages", "SQLText"]),
         layer("PostgresFailover", ["AdminAPI", "ByteText", "Formats", "PostgresMessages", "Replication"]),
-        layer("PostgresSimulation", ["PostgresFailover", "Replication"]),
+        layer("PostgresSimulation", ["AdminAPI", "PostgresFailover", "Replication"]),
         layer(
             "StockPostgres",
             [

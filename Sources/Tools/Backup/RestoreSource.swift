@@ -75,8 +75,8 @@ package struct RestoreSource {
         case "files": return try self.checkBucket(reader)
         case "postgres":
             let archive = try PostgresArchive { try reader.next()?[...] }
-            // Earlier releases did not record it.
-            self.definition.settings.postgresVersion = self.definition.settings.postgresVersion ?? archive?.version
+            // Earlier releases did not record it, and the space may have been upgraded just before its dump.
+            self.definition.settings.postgresVersion = archive?.version ?? self.definition.settings.postgresVersion
             if archive == nil { self.warning = "\(self.name) is not compared: pg_dump's format is unknown" }
         case "cache": try self.checkCache(reader)
         default: break

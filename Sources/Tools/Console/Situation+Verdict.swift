@@ -187,6 +187,13 @@ extension Situation {
         for shard in space.shards_behind ?? [] {
             findings.append(Finding("the shard \(shard) is behind with the functions and settings of \(space.name)"))
         }
+        if let upgrade = space.postgres?.upgrade, upgrade.stopsService {
+            let remedy = Answer(
+                title: "Wait for the upgrade of \(space.name)", detail: "If it fails, the old version serves again.",
+                command: "kintsugi space show \(space.name)")
+            findings.append(
+                Finding("the space \(space.name) is being upgraded to PostgreSQL \(upgrade.to)", remedy: remedy))
+        }
         for copy in space.postgres?.copies ?? [] where copy.state != "down" {
             guard let problem = copy.problem else { continue }
             let subject = "the copy of \(space.name) on node \(copy.node)"

@@ -19,6 +19,7 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
     case rebuild(node: Int)
     /// The node has made a clone since it saw that wish.
     case rebuilt(node: Int)
+    case upgrade(number: Int, command: UpgradeCommand)
 
     /// As a node of version 7 reads it.
     var forVersion7: FailoverCommand? {
@@ -27,7 +28,7 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
         case .fenced(let term, let node, let end, let awaited, _):
             .fenced(term: term, node: node, end: end, awaited: awaited)
         case .lost(let term, let bytes, _): .lost(term: term, bytes: bytes)
-        case .diagnose, .rebuild, .rebuilt: nil
+        case .diagnose, .rebuild, .rebuilt, .upgrade: nil
         case .create, .alter, .place, .count, .handOver, .depose, .promoted, .recover: self
         }
     }
@@ -38,6 +39,7 @@ extension FailoverRecord {
     @discardableResult
     package mutating func apply(_ command: FailoverCommand) -> Bool {
         guard let command = self.knowsSickness == true ? command : command.forVersion7 else { return false }
+        guard !self.isHeldUpByUpgrade(command) else { return false }
         switch command {
         case .report(let node, let report): self.take(report, of: node)
         case .create(let specification, let holders, let founder):
@@ -97,7 +99,10 @@ extension FailoverRecord {
         case .rebuilt(let node):
             guard self.rebuilding == node else { return false }
             self.rebuilding = nil
+        case .upgrade(let number, let command):
+            guard self.apply(command, toUpgrade: number) else { return false }
         }
+        self.reviewUpgrade(after: command)
         self.revision += 1
         return true
     }

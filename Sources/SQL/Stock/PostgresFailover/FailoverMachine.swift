@@ -17,8 +17,9 @@ package final class FailoverMachine: StateMachine {
     package static func reply(forTerm term: Int) -> [UInt8] { withUnsafeBytes(of: term.littleEndian) { Array($0) } }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
-        let command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
+        var command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
         if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
+        if case .upgrade = command, call.version < Feature.postgresUpgrades.version { command = nil }
         let tookEffect = command.map { self.record.apply($0) } ?? false
         call.reply.append(tookEffect ? 1 : 0)
         if tookEffect { self.onChange() }

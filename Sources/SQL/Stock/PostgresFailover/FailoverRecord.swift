@@ -1,3 +1,4 @@
+package import AdminAPI
 package import Replication
 
 /// All that the nodes agree on about one space of kind `postgres`. Decision 0045 has the rules that the comments cite.
@@ -88,6 +89,9 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// The last term that began with the operator's `recover`.
     package var recoveredIn: Int?
 
+    /// From version 9 on.
+    package var upgrade: PostgresUpgrade?
+
     package init() {}
 
     package var hasPrimary: Bool { self.phase == .gathering || self.phase == .serving }
@@ -152,6 +156,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
 
     /// Why that copy cannot be cloned again now. The others must be able to commit meanwhile.
     package func objection(toRebuilding node: Int, available: [Int]) -> String? {
+        guard self.upgradeUnderWay == nil else { return "an upgrade is under way" }
         guard self.holders.contains(node) else { return "node \(node) keeps no copy" }
         guard available.contains(node) else { return "node \(node) is down" }
         if let other = self.rebuilding, other != node, self.holders.contains(other) {

@@ -111,7 +111,9 @@ package struct Primacy: Sendable {
         }
         if let change, change.isProposed { return .count(epoch: self.epoch, quorum: change.quorum) }
 
-        let holders = record.placement(of: specification, in: surroundings)
+        guard !record.awaitsUpgradedCopies else { return nil }
+        let holders =
+            record.isStoppedForUpgrade ? record.holders : record.placement(of: specification, in: surroundings)
         if holders != record.holders, !holders.isEmpty { return .place(epoch: self.epoch, holders: holders) }
         guard let wanted = self.wantedQuorum(record, in: surroundings), wanted != self.quorum || !self.isServing else {
             self.change = nil

@@ -5,6 +5,8 @@ package enum CopyState: Equatable, Sendable {
     /// There is no data, or its rewind did not finish (rule 8).
     case missing
     case stopped
+    /// Its major version is not the record's, so it is neither started nor a witness.
+    case ofOtherVersion
     /// It has repeatedly failed to start.
     case unusable
     /// It has no primary to connect to, but has not yet replayed all that it has.
@@ -38,6 +40,7 @@ package enum SupervisorStep: Equatable, Sendable {
     /// Set `CopyReport.isWithdrawn`, for as long as this is the step.
     case withdraw
     case awaitRoom
+    case upgrade(UpgradeStep)
 }
 
 /// Decides what one node does next with its copy. It lasts for one run of the node.
@@ -54,16 +57,22 @@ package struct Supervisor: Sendable {
         /// The node's own log finds the disk unhealthy.
         package var soundDisk = false
         package var roomForClone = RoomForClone.beside
+        /// Of the data that an upgrade has set aside.
+        package var keptVersion: Int?
+        /// The number of the upgrade for which this run has converted its copy.
+        package var convertedFor: Int?
 
         package init() {}
     }
 
     private let me: Int
     private var witness: Witness
+    private var upgrader: Upgrader
 
     package init(node: Int) {
         self.me = node
         self.witness = Witness(node: node)
+        self.upgrader = Upgrader(node: node)
     }
 
     /// - Parameter acknowledged: the copy receives no more WAL, has run throughout, and has acknowledged none beyond this.
@@ -72,6 +81,7 @@ package struct Supervisor: Sendable {
         in surroundings: Surroundings, now: Instant
     ) -> SupervisorStep {
         self.witness.noteRunning(now)
+        if let step = self.upgrader.next(record, copy, needs) { return step }
         guard record.keeps(self.me) else { return copy != .missing && record.phase == .serving ? .delete : .wait }
         switch copy {
         case .primary(let term, _) where term != record.term: return .kill
@@ -83,7 +93,7 @@ package struct Supervisor: Sendable {
         switch copy {
         case .missing where record.primary == self.me && record.lastService == nil:
             return needs.roomForClone == .beside ? .initialize : .awaitRoom
-        case .missing, .stalled: return record.hasPrimary ? rebuild() : .wait
+        case .missing, .stalled, .ofOtherVersion: return record.hasPrimary ? rebuild() : .wait
         case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start
         case .replaying:

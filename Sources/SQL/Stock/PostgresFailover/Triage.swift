@@ -1,3 +1,4 @@
+import AdminAPI
 package import Replication
 
 /// What ails a copy whose node is up.
@@ -39,6 +40,11 @@ package struct Triage: Sendable {
     package func next(_ record: FailoverRecord, in surroundings: Surroundings, mayDiagnose: Bool) -> FailoverCommand? {
         if mayDiagnose, record.condition(of: self.me) != self.condition {
             return .diagnose(node: self.me, condition: self.condition)
+        }
+        if let upgrade = record.upgradeUnderWay, record.keeps(self.me),
+            let absent = record.holders.first(where: { !surroundings.available.contains($0) })
+        {
+            return .upgrade(number: upgrade.number, command: .abandon(cause: "node \(absent) was unavailable"))
         }
         guard record.primary == self.me, record.phase != .fencing else { return nil }
         let successors = record.successors(in: surroundings)

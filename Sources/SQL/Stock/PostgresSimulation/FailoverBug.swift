@@ -1,4 +1,4 @@
-/// A breach of one rule of decisions 0045, 0053 and 0058, in their order. The simulator must catch each.
+/// A breach of one rule of decisions 0045, 0053, 0058 and 0071, in their order. The simulator must catch each.
 package enum FailoverBug: String, CaseIterable, Sendable {
     case reportsWhileReceiving = "reports-while-receiving"
     case ignoresTimelines = "ignores-timelines"
@@ -13,6 +13,7 @@ package enum FailoverBug: String, CaseIterable, Sendable {
     case hidesLoss = "hides-loss"
     case deletesWhileCounted = "deletes-while-counted"
     case archivesWithLag = "archives-with-lag"
+    case discardsOldVersion = "discards-old-version"
 
     package var explanation: String {
         switch self {
@@ -29,6 +30,7 @@ package enum FailoverBug: String, CaseIterable, Sendable {
         case .hidesLoss: "a copy is rewound without a report of the commits that it gives up"
         case .deletesWhileCounted: "a copy deletes itself for room before it has left the quorum"
         case .archivesWithLag: "WAL is archived as soon as a reply may leave, although the quorum may lag"
+        case .discardsOldVersion: "an upgrade deletes a copy's old data as soon as the new is whole"
         }
     }
 }

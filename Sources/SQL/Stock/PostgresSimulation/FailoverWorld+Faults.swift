@@ -80,6 +80,7 @@ extension FailoverWorld {
         self.copies[node].isUp = true
         self.copies[node].view = self.record
         self.copies[node].report = CopyReport()
+        self.copies[node].needs.convertedFor = nil
         self.copies[node].triage = Triage(node: node)
         self.copies[node].supervisor = Supervisor(node: node)
     }

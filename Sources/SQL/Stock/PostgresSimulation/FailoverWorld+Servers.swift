@@ -4,6 +4,7 @@ import Replication
 /// What the supervisor's steps do to the model.
 extension FailoverWorld {
     mutating func supervise(_ node: Int) throws(Violation) {
+        self.followUpgrade(at: node)
         self.observe(node)
         let (copy, surroundings, now) = (self.copies[node], self.surroundings, self.now)
         let view = copy.view
@@ -38,6 +39,7 @@ extension FailoverWorld {
             self.copies[node].run.target = nil
             self.copies[node].run.acknowledged = nil
         case .promote: try self.promote(node)
+        case .upgrade(let step): self.take(step, at: node)
         case .lead: self.lead(node)
         case .clone:
             guard self.reportSurplus(of: node) else { return }
@@ -98,7 +100,7 @@ extension FailoverWorld {
     private mutating func report(_ node: Int) {
         let copy = self.copies[node]
         var report = copy.report
-        report.versions = [15]
+        report.versions = [copy.view.version]
         report.term = copy.primacy?.term ?? copy.upstream?.term
         report.isDamaged = copy.needs.repair
         report.bytes = copy.wal == nil ? 0 : 1
@@ -116,7 +118,9 @@ extension FailoverWorld {
     /// Returns whether the copy may be replaced. Each record of the model is a commit.
     private mutating func reportSurplus(of node: Int) -> Bool {
         let copy = self.copies[node]
-        guard copy.wal != nil, !copy.isHalfRewound, self.bug != .hidesLoss else { return true }
+        guard copy.wal != nil, !copy.isHalfRewound, copy.state != .ofOtherVersion, self.bug != .hidesLoss else {
+            return true
+        }
         for range in copy.view.surplus(of: copy.ancestors + [copy.end])
         where copy.view.mayHaveAcknowledged(surplusOf: range.timeline, at: node) {
             guard !self.cutOff.contains(node) else { return false }
@@ -186,6 +190,14 @@ extension FailoverWorld {
     }
 
     mutating func replaceData(of node: Int, with wal: [ModelRecord]?) {
+        let old = self.copies[node]
+        if wal != nil, let data = old.wal, !old.isHalfRewound, old.version < old.view.version,
+            self.bug != .discardsOldVersion
+        {
+            self.copies[node].kept = (old.version, data)
+        }
+        self.copies[node].hadNoData = old.wal == nil || old.isHalfRewound
+        self.copies[node].version = old.view.version
         self.copies[node].wal = wal
         self.copies[node].isHalfRewound = false
         self.copies[node].wasPrimary = false

@@ -1,3 +1,4 @@
+import AdminAPI
 import PostgresFailover
 package import Replication
 
@@ -38,6 +39,8 @@ package struct FailoverWorld {
     /// The questions about held replies take time.
     let hasSlowQuestions: Bool
     package internal(set) var rebuiltCopies = 0
+    let hasUpgrades: Bool
+    package internal(set) var upgrades = (done: 0, reverted: 0)
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
     var lastID = 0
@@ -54,6 +57,7 @@ package struct FailoverWorld {
         self.random = Random(seed: seed)
         self.bug = bug
         self.archives = seed >= Self.firstSeedWithArchive || bug == .archivesWithLag
+        self.hasUpgrades = seed >= Self.firstSeedWithUpgrades || bug == .discardsOldVersion
         self.rebuilds = seed >= Self.firstSeedWithRebuilds
         self.hasSlowQuestions = seed >= Self.firstSeedWithSlowQuestions || bug == .joinsEarlierQuestions
         let nodes = Array(0..<self.pick([3, 3, 4, 5]))
@@ -75,6 +79,7 @@ package struct FailoverWorld {
         self.heal()
         try self.settle()
         try self.runSicknesses()
+        if self.hasUpgrades { try self.runUpgrades() }
     }
 
     /// Until the space serves, and all its copies count.
@@ -85,6 +90,7 @@ package struct FailoverWorld {
             if self.replies > before + 10, self.record.phase == .serving,
                 self.record.quorum.members == self.record.holders,
                 self.record.holders.allSatisfy(self.record.isInService), self.record.successor == nil,
+                self.record.upgradeUnderWay == nil, self.copies.allSatisfy({ $0.kept == nil }),
                 !self.record.holders.contains(where: { $0 == self.record.rebuilding })
             {
                 return
@@ -160,7 +166,8 @@ package struct FailoverWorld {
     private func checkKept(_ history: [ModelRecord], _ name: String) throws(Violation) {
         guard let last = history.indices.last else { return }
         func isCompleteOrWiped(_ node: Int) -> Bool {
-            self.copies[node].wal.map { $0.count > last && $0[last] == history[last] } ?? true
+            let version = self.record.upgradeUnderWay?.from ?? self.record.version
+            return self.copies[node].wal(of: version).map { $0.count > last && $0[last] == history[last] } ?? true
         }
         guard self.record.quorum.isMet(by: { isCompleteOrWiped($0) || self.copies[$0].hasLostTail }) else {
             throw Violation(description: "the recorded quorum lacks \(name)")

@@ -6,6 +6,9 @@ struct ModelRecord: Equatable {
     var timeline: Int
     /// Different for all records of a run.
     var id: Int
+
+    /// An upgrade changes the timeline.
+    static func == (a: Self, b: Self) -> Bool { a.id == b.id }
 }
 
 /// A node, with a model of PostgreSQL on it.
@@ -46,6 +49,11 @@ struct ModelCopy {
 
     // On disk.
     var wal: [ModelRecord]?
+    var version = 15
+    /// By an upgrade.
+    var kept: (version: Int, wal: [ModelRecord])?
+    /// It had nothing to keep when it was last cloned.
+    var hadNoData = false
     /// The rewind's mark: the WAL may be the primary's, but the pages are of no history.
     var isHalfRewound = false
     /// It was a primary when it stopped.
@@ -87,6 +95,12 @@ struct ModelCopy {
     }
 
     var end: WALPosition { WALPosition(timeline: self.wal?.last?.timeline ?? 0, lsn: LSN(self.wal?.count ?? 0)) }
+
+    /// Nil if it was wiped.
+    func wal(of version: Int) -> [ModelRecord]? {
+        if let kept, kept.version == version { return kept.wal }
+        return self.version == version ? self.wal : self.hadNoData ? nil : self.wal.map { _ in [] }
+    }
 
     /// What its history file says.
     var ancestors: [WALPosition] {

@@ -1,3 +1,4 @@
+import AdminAPI
 import Catalog
 import Glibc
 import Logging
@@ -27,6 +28,7 @@ final class Agent {
     private var ownBytes = 0
     private var due = (survey: Instant.now, repair: Instant.now, limits: Instant.now, start: Instant.now)
     private var steppedAt = Instant.now
+    private var convertedFor: Int?
     private var me: Int { self.space.node.me }
 
     init(_ space: PostgresSpace) {
@@ -36,6 +38,11 @@ final class Agent {
     }
 
     func run() {
+        // An earlier run may have died in an upgrade, a clone or a deletion.
+        self.space.directory.clearStaging()
+        if self.space.directory.has("data") {
+            for name in ["data.new", "data.old"] { self.space.directory.remove(name) }
+        }
         self.survey()
         // Only after a write of its own is the record as new as any that an earlier run saw, and the disk known not to be an old copy.
         while !self.space.isEnded, !self.reporter.send() { usleep(50_000) }
@@ -44,6 +51,8 @@ final class Agent {
         }
         let isDropped = self.space.shared.value.isDropped
         self.server?.shutDown(within(.seconds(isDropped ? 0 : 2)))
+        self.space.shared.wait(atMost: .seconds(10)) { $0.isChecking ? nil : true }
+        self.space.directory.clearStaging()
         if isDropped { self.space.directory.removeAll() }
         self.space.shared.change { $0.hasLeft = true }
     }
@@ -55,7 +64,10 @@ final class Agent {
         guard let specification = record.specification else { return self.rest() }
         let server = self.server ?? LocalServer(self.space, specification, self.installations)
         self.server = server
+        let hasNewVersion = server.specification.version != specification.version
         server.specification = specification
+        if hasNewVersion { self.survey() }
+        self.tendStaging(shared)
         self.watchRoom(server, record)
         let copy = try self.reporter.observe(server)
 
@@ -66,6 +78,8 @@ final class Agent {
         needs.relief = shared.isStopping
         needs.soundDisk = !shared.view.isDiskWell
         needs.roomForClone = self.budget.roomForClone(of: record.primaryBytes, replacing: self.ownBytes)
+        needs.keptVersion = record.upgrade == nil ? nil : self.space.directory.version(of: CopyDirectory.kept)
+        needs.convertedFor = self.convertedFor
         let step = self.supervisor.next(
             record, copy, needs: needs, acknowledged: server.running?.acknowledged, in: shared.view.surroundings,
             now: .now)
@@ -122,6 +136,7 @@ final class Agent {
             try self.keepSurplus(record)
             let purpose = record.keeps(self.me) ? "to make room for a new one" : "that is no longer needed"
             try self.rebuild("deleting a copy of PostgreSQL \(purpose)", server.delete)
+        case .upgrade(let step): try self.take(step, server, shared)
         }
     }
 
@@ -160,6 +175,9 @@ final class Agent {
         guard !self.space.isEnded else { return }
         self.reporter.failed(self.space.directory.budget.isCritical ? "its disk is full: \(error)" : "\(error)")
         let record = self.space.record
+        self.convertedFor = nil
+        // The report ends the upgrade, and gives the reason.
+        if record.upgradeUnderWay != nil { self.reporter.publish() }
         guard self.reporter.failures > 1 else { return }
         let delay = Self.idlePause << min(self.reporter.failures - 2, 7)
         // A primary has to give up its term first.
@@ -170,10 +188,50 @@ final class Agent {
         }
     }
 
+    // MARK: Upgrades
+
+    private func take(_ step: UpgradeStep, _ server: LocalServer, _ shared: PostgresSpace.Shared) throws {
+        guard let upgrade = shared.record.upgrade else { return }
+        let keepWaiting = { self.space.isIn(shared.record.term) }
+        switch step {
+        case .convert:
+            let conversion = try Conversion(upgrade, of: self.space)
+            try self.rebuild("converting to PostgreSQL \(upgrade.to)") {
+                server.shutDown(keepWaiting)
+                try conversion.convert()
+            }
+            self.convertedFor = upgrade.number
+        case .adopt: try server.replaceData(with: CopyDirectory.stagingName + "/data", keepWaiting)
+        case .revert:
+            try self.rebuild("returning to PostgreSQL \(upgrade.from)") {
+                try server.replaceData(with: CopyDirectory.kept, keepWaiting)
+            }
+        case .discardKept:
+            // The gate first learns that it serves, since deleting takes time.
+            _ = server.gate?.next(shared.record, in: shared.view.surroundings)
+            try server.discardKept()
+        }
+    }
+
+    /// Starts this node's check, and cleans up after an upgrade.
+    private func tendStaging(_ shared: PostgresSpace.Shared) {
+        guard !shared.isChecking, let upgrade = shared.record.upgrade else { return }
+        if upgrade.stage == .checking, shared.record.keeps(self.me), !upgrade.checked.contains(self.me) {
+            self.space.shared.quietly { $0.isChecking = true }
+            self.space.node.startThread("pg-check") { [space] in
+                UpgradeCheck(space: space, upgrade: upgrade).run()
+                space.shared.change { $0.isChecking = false }
+            }
+        } else if !upgrade.isUnderWay {
+            self.space.directory.clearStaging()
+        }
+    }
+
     // MARK: Losses
 
     /// The record knows of a loss before the WAL that shows it is destroyed.
     private func keepSurplus(_ record: FailoverRecord) throws {
+        guard self.server?.otherVersion == nil else { return }
         for (range, commits) in self.space.directory.surplus(over: record) {
             let path = try self.space.directory.keep(range, record)
             let facts: Logger.Metadata = ["bytes": "\(range.bytes)", "commits": "\(commits)", "kept": "\(path)"]

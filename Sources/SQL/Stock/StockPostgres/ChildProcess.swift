@@ -79,7 +79,7 @@ final class ChildProcess {
         return Self.text(of: self.id, "task/\(self.id)/children")?.fields(" ").compactMap { pid_t($0) }
     }
 
-    private static func text(of process: pid_t, _ file: String) -> String? {
+    static func text(of process: pid_t, _ file: String) -> String? {
         (try? Files.read("/proc/\(process)/\(file)", limit: 64 << 10)).map { String(decoding: $0, as: UTF8.self) }
     }
 

@@ -17,7 +17,7 @@ struct CopyDirectory: Sendable {
     private static let maxLogBytes = 16 << 20
 
     let parent: String
-    let path: String
+    private(set) var path: String
     private let gauge: DiskGauge
     var data: String { self.path + "/data" }
     var log: String { self.path + "/postgres.log" }
@@ -28,6 +28,13 @@ struct CopyDirectory: Sendable {
         self.gauge = gauge
         self.parent = parent
         self.path = "\(parent)/\(group.rawValue >> 32)"
+    }
+
+    /// Within it, where an upgrade builds the new version's copy.
+    var staging: CopyDirectory {
+        var staging = self
+        staging.path += "/" + Self.stagingName
+        return staging
     }
 
     func has(_ name: String) -> Bool { access("\(self.path)/\(name)", F_OK) == 0 }

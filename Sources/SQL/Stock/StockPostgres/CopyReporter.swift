@@ -97,7 +97,7 @@ final class CopyReporter {
         default: self.report.term = nil
         }
         let shared = self.space.shared.value
-        let isSilent = copy == .missing || copy == .unusable || copy == .stopped && shared.isStopping
+        let isSilent = [.missing, .unusable, .ofOtherVersion].contains(copy) || copy == .stopped && shared.isStopping
         if isSilent, shared.record.phase == .fencing { self.report.abstainsIn = shared.record.term }
         self.report.slots = shared.slots.usable.isEmpty ? nil : shared.slots.usable
         self.report.lostSlots = shared.slots.lost.isEmpty ? nil : shared.slots.lost

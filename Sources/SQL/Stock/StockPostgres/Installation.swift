@@ -13,12 +13,12 @@ struct Installation: Sendable {
     let path: String
     let version: Int
 
-    /// - Parameter chosen: the only directory to look in.
+    /// - Parameter chosen: the only directories to look in, separated by colons.
     static func all(in chosen: String?) -> [Installation] {
         let debian = Files.list("/usr/lib/postgresql").map { "/usr/lib/postgresql/\($0)/bin" }
         let redHat = Files.list("/usr").filter { $0.hasPrefix("pgsql-") }.map { "/usr/\($0)/bin" }
         let searched = getenv("PATH").map { String(cString: $0).fields(":") } ?? []
-        return (chosen.map { [$0] } ?? debian + redHat + searched).compactMap(Installation.init)
+        return (chosen?.fields(":") ?? debian + redHat + searched).compactMap(Installation.init)
     }
 
     private init?(_ path: String) {
@@ -40,5 +40,14 @@ struct Installation: Sendable {
         }
         self.path = path
         self.version = version
+    }
+}
+
+extension [Installation] {
+    func path(of version: Int) throws -> String {
+        guard let installation = self.first(where: { $0.version == version }) else {
+            throw Failure("PostgreSQL \(version) is missing: \(Installation.advice)")
+        }
+        return installation.path
     }
 }

@@ -18,9 +18,7 @@ extension LocalServer {
             "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE \(literal($0))"
         }
         try self.replaceData(keepWaiting) {
-            let options = ["--auth=trust", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8"]
-            let segments = "--wal-segsize=\(CopyDirectory.segmentMegabytes)"
-            try self.run("initdb", ["-D", Self.newData, "-U", Role.superuser, segments] + options, keepWaiting)
+            try self.run("initdb", ["-D", Self.newData] + CopyDirectory.initialOptions, keepWaiting)
             let script = """
                 CREATE ROLE \(Role.owner) LOGIN
                 CREATE ROLE \(Role.reader) LOGIN IN ROLE pg_read_all_data
@@ -67,8 +65,24 @@ extension LocalServer {
         try self.directory.makeEmpty("data.new")
         defer { self.directory.remove("data.new") }
         try make()
+        try self.replaceData(with: "data.new", keepWaiting)
+    }
+
+    /// Data of an older major version is kept.
+    func replaceData(with name: String, _ keepWaiting: KeepWaiting) throws {
+        self.kill()
+        close(try self.directory.lock(keepWaiting))
+        if let version = self.otherVersion, version < self.specification.version {
+            try self.directory.rename("data", to: CopyDirectory.kept)
+        }
         try self.retireData()
-        try self.directory.rename("data.new", to: "data")
+        try self.directory.rename(name, to: "data")
+        self.directory.remove("data.old")
+    }
+
+    func discardKept() throws {
+        self.directory.remove("data.old")
+        try self.directory.rename(CopyDirectory.kept, to: "data.old")
         self.directory.remove("data.old")
     }
 
@@ -158,30 +172,12 @@ extension LocalServer {
         return file
     }
 
-    /// Returns the lines that the tool has printed.
     @discardableResult
     private func run(
         _ tool: String, _ arguments: [String], input: String = "", accepting codes: ClosedRange<Int32> = 0...0,
         locks: Bool = true, _ keepWaiting: KeepWaiting
     ) throws -> [String] {
-        var descriptors = [
-            try locks ? self.directory.lock(keepWaiting) : Files.open(self.directory.path, O_RDONLY | O_DIRECTORY)
-        ]
-        defer { for descriptor in descriptors { close(descriptor) } }
-        try self.directory.write(input, to: "tool.input", durably: false)
-        descriptors.append(try Files.open(self.directory.path + "/tool.input", O_RDONLY))
-        descriptors.append(try Files.create(self.directory.path + "/tool.log"))
-        let child = try ChildProcess(
-            [self.program(tool)] + arguments, input: descriptors[1], output: descriptors[2], home: descriptors[0])
-        guard child.wait(keepWaiting) else {
-            child.signal(SIGKILL)
-            throw Failure("\(tool) was interrupted")
-        }
-        let lines = try self.directory.read("tool.log").fields("\n")
-        guard let code = child.exitCode, codes.contains(code) else {
-            throw Failure(
-                "\(tool) failed: \(lines.first { $0.contains("error") || $0.contains("FATAL") } ?? lines.last ?? "")")
-        }
-        return lines
+        try self.directory.run(
+            tool, [self.program(tool)] + arguments, input: input, accepting: codes, locks: locks, keepWaiting)
     }
 }

@@ -1,3 +1,4 @@
+import AdminAPI
 import Glibc
 import Logging
 import Platform
@@ -31,10 +32,20 @@ final class LocalServer {
 
     var gate: CommitGate? { self.running?.gate }
 
+    /// The copy's major version, if it is not the space's.
+    var otherVersion: Int? {
+        guard self.space.record.upgrade != nil, !self.directory.has(.rewinding) else { return nil }
+        return self.directory.version(of: "data").flatMap { $0 == self.specification.version ? nil : $0 }
+    }
+
     // MARK: Looking
 
     /// Throws if the server has failed, and kills what is left of it.
     func observe() throws -> CopyState {
+        if self.otherVersion != nil {
+            self.kill()
+            return .ofOtherVersion
+        }
         guard let running else {
             guard self.directory.has("data"), !self.directory.has(.rewinding) else { return .missing }
             return self.failedStarts >= 2 || self.needsClone ? .unusable : .stopped
@@ -119,6 +130,10 @@ final class LocalServer {
     /// - Parameter uplink: only for a rewound copy, which needs the primary's WAL to become consistent.
     func start(uplink: Uplink? = nil, _ keepWaiting: KeepWaiting) throws {
         let program = try self.program("postgres")
+        // The lock does not cover a server that `pg_upgrade` has started on the copy.
+        if !self.space.shared.value.isChecking, !self.directory.clearStaging() {
+            throw Failure("a process of pg_upgrade still uses \(self.directory.path)")
+        }
         let home = try self.directory.lock(keepWaiting)
         defer { close(home) }
         try self.directory.prepareStandby(keepsSlots: self.specification.decodes == true)
@@ -153,7 +168,8 @@ final class LocalServer {
         running.gate?.drain()
         running.disconnect()
         running.process.signal(SIGINT)
-        _ = running.process.wait(within(.seconds(running.gate == nil ? 120 : 10), while: keepWaiting))
+        let hasSuccessor = running.gate != nil && !self.space.record.isStoppedForUpgrade
+        _ = running.process.wait(within(.seconds(hasSuccessor ? 10 : 120), while: keepWaiting))
     }
 
     func fence() throws {
@@ -206,10 +222,6 @@ final class LocalServer {
     }
 
     func program(_ name: String) throws -> String {
-        let version = self.specification.version
-        guard let installation = self.installations.first(where: { $0.version == version }) else {
-            throw Failure("PostgreSQL \(version) is missing: \(Installation.advice)")
-        }
-        return "\(installation.path)/\(name)"
+        "\(try self.installations.path(of: self.specification.version))/\(name)"
     }
 }

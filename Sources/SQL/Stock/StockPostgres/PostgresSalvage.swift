@@ -68,6 +68,13 @@ package struct PostgresSalvage {
         // No node has this number, so the record appoints none by itself.
         let nobody = 0
         add(.depose(term: record.term))
+        // The copy may be from the other side of an upgrade.
+        if let recorded = record.specification, let version = self.copy.version(of: "data"), version != recorded.version
+        {
+            var actual = recorded
+            actual.version = version
+            add(.alter(from: recorded, to: actual))
+        }
         // The first report only opens a later term if the data is ahead of the record.
         for _ in 0..<2 where record.fenced[node] != self.end {
             add(.fenced(term: record.term, node: node, end: self.end, awaited: [nobody]))

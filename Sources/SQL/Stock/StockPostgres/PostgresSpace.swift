@@ -20,6 +20,8 @@ final class PostgresSpace: Sendable {
         /// The agent has stopped the server for good.
         var hasLeft = false
         var isConfiguring = false
+        /// An `UpgradeCheck` has the staging directory.
+        var isChecking = false
         /// Of the `PlannedHandover` that this node is preparing.
         var plannedSuccessor: Int?
         var scrubs = (asked: 0, done: 0)

@@ -9,6 +9,7 @@ extension RunningPostgres: SupervisingService {
     private static let maxSpaces = 32
     private static let needsUpgrade =
         "that needs protocol version 8: upgrade and start all nodes (`kintsugi node list`)"
+    private static let upgrading = AdminError.refused("an upgrade of the space is under way: try again after it")
 
     func refusal(toCreate name: String, _ settings: SpaceSettings) -> String? {
         if ["postgres", "template0", "template1"].contains(name) { return "PostgreSQL reserves the name '\(name)'" }
@@ -30,6 +31,7 @@ extension RunningPostgres: SupervisingService {
             return done(.timedOut("another change of the space is under way: try again"))
         }
         self.refresh(space)
+        guard space.record.upgradeUnderWay == nil else { return done(Self.upgrading) }
         if settings.needsPostgresRoles, !self.host.supports(.postgresRoles) { return done(.refused(Self.needsUpgrade)) }
         if settings.isForced != true, let shortage = settings.copies.flatMap({ self.shortage(of: space, copies: $0) }) {
             return done(.refused("\(shortage): add a node first, or pass --force"))
@@ -59,7 +61,7 @@ extension RunningPostgres: SupervisingService {
         if wanted.strategy == .primaryBackup {
             settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
         }
-        settings.postgresVersion = wanted.version
+        settings.postgresVersion = self.spaces[group]?.record.upgradeUnderWay?.from ?? wanted.version
         settings.extensions = wanted.extensions
         settings.locale = wanted.locale
         settings.allowsRoles = wanted.allowsRoles
@@ -70,6 +72,7 @@ extension RunningPostgres: SupervisingService {
 
     func transfer(_ group: GroupID, to node: Int?) -> Result<AdminResponse, AdminError> {
         let name = self.host.name(of: group)
+        guard self.spaces[group]?.record.upgradeUnderWay == nil else { return .failure(Self.upgrading) }
         guard let space = self.spaces[group], case let shared = space.shared.value, case let record = shared.record,
             record.phase == .serving
         else {
@@ -113,17 +116,37 @@ extension RunningPostgres: SupervisingService {
 
     func rebuild(_ group: GroupID, on node: Int, _ done: @escaping (AdminError?) -> Void) {
         guard self.host.hasAgreed(on: .postgresRoles) else { return done(.refused(Self.needsUpgrade)) }
+        self.request(.rebuild(node: node), in: group, refusal: "nothing is rebuilt", done) {
+            $0.objection(toRebuilding: node, available: $1)
+        }
+    }
+
+    func upgrade(_ group: GroupID, to version: Int, isDryRun: Bool, _ done: @escaping (AdminError?) -> Void) {
+        guard self.host.hasAgreed(on: .postgresUpgrades) else {
+            return done(.refused("that needs protocol version 9: upgrade and start all nodes (`kintsugi node list`)"))
+        }
+        let command = FailoverCommand.upgrade(
+            number: self.spaces[group]?.record.nextUpgrade ?? 0, command: .begin(version: version, isDryRun: isDryRun))
+        self.request(command, in: group, refusal: "the space is not upgraded", done) {
+            $0.objection(toUpgradingTo: version, available: $1)
+        }
+    }
+
+    private func request(
+        _ command: FailoverCommand, in group: GroupID, refusal: String, _ done: @escaping (AdminError?) -> Void,
+        unless objection: @escaping (FailoverRecord, _ available: [Int]) -> String?
+    ) {
         guard let space = self.spaces[group] else { return done(.timedOut("the space is not open yet: try again")) }
         self.refresh(space)
         let shared = space.shared.value
-        if let objection = shared.record.objection(toRebuilding: node, available: shared.view.surroundings.available) {
-            return done(.refused("nothing is rebuilt: \(objection)"))
+        if let reason = objection(shared.record, shared.view.surroundings.available) {
+            return done(.refused("\(refusal): \(reason)"))
         }
-        self.host.gateway.write(FailoverMachine.encode(.rebuild(node: node)), to: group) { answer in
+        self.host.gateway.write(FailoverMachine.encode(command), to: group) { answer in
             self.refresh(space)
             if case .reply([0]) = answer {
-                let objection = space.record.objection(toRebuilding: node, available: space.record.holders)
-                return done(.refused("nothing is rebuilt: \(objection ?? "the space has changed meanwhile")"))
+                let reason = objection(space.record, space.record.holders) ?? "the space has changed meanwhile"
+                return done(.refused("\(refusal): \(reason)"))
             }
             guard case .reply([1]) = answer else {
                 return done(.timedOut("the request was not confirmed: check `kintsugi space list`, and try again"))
@@ -149,7 +172,7 @@ extension RunningPostgres: SupervisingService {
         info.disk_bytes = info.bytes
         let writing = serving.count { record.condition(of: $0).room != .scarce && !record.condition(of: $0).isHung }
         info.survives = max(0, min(info.survives, writing - info.min_copies))
-        if record.isStalled { info.survives = 0 }
+        if record.isStalled || record.isStoppedForUpgrade { info.survives = 0 }
         info.settled = record.quorum.members == record.holders
         let unsettled = Set(record.holders).symmetricDifference(record.quorum.members).sorted()
         info.awaits = unsettled.contains(where: available.contains) ? [] : unsettled
@@ -157,11 +180,13 @@ extension RunningPostgres: SupervisingService {
         func state(of node: Int) -> String {
             if !available.contains(node) { return "down" }
             if record.nodes[node]?.isDamaged == true { return "damaged" }
+            if record.isStoppedForUpgrade { return "recovering" }
             return node == info.leader
                 ? "primary" : record.isInService(node) && node != record.primary ? "standby" : "recovering"
         }
         var postgres = PostgresInfo()
-        postgres.version = specification.version
+        postgres.version = record.upgradeUnderWay?.from ?? specification.version
+        postgres.upgrade = record.upgrade
         postgres.timeline = record.term
         postgres.extensions = specification.extensions
         postgres.settings = specification.settings

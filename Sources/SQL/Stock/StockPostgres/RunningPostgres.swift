@@ -291,7 +291,7 @@ extension FailoverRecord {
     var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
 
     func isServing(with available: [Int]) -> Bool {
-        self.phase == .serving && available.contains(self.primary) && !self.isStalled
+        self.phase == .serving && available.contains(self.primary) && !self.isStalled && !self.isStoppedForUpgrade
             && !self.condition(of: self.primary).isHung
             && self.quorum.members.count(where: available.contains) >= self.quorum.size
     }

@@ -210,7 +210,7 @@ final class ServerRun {
             if let replication, let isStarved { return isStarved ? try self.settle(asking: replication) : .nothing }
             return try self.settleWithoutSQL(controlFile)
         case .following(let term): return try self.watchStream(term)
-        case .missing, .stopped, .unusable, .fenced, .stalled, .primary: return .nothing
+        case .missing, .stopped, .ofOtherVersion, .unusable, .fenced, .stalled, .primary: return .nothing
         }
     }
 

@@ -49,7 +49,7 @@ struct PostgresFlags: ParsableArguments {
 }
 
 extension SpaceInfo {
-    /// A line for each copy that is not in service, and for each lost slot.
+    /// A line for an upgrade, for each copy that is not in service, and for each lost slot.
     var postgresProblems: String {
         let copies = (self.postgres?.copies ?? [])
             .filter { $0.problem != nil || !["primary", "standby"].contains($0.state) }
@@ -57,6 +57,9 @@ extension SpaceInfo {
         let slots = (self.postgres?.lost_slots ?? []).map {
             "the slot \($0) is lost: drop it, and start its consumer anew"
         }
-        return (copies + slots).map { "\n  " + $0 }.joined()
+        let upgrade = [self.postgres?.upgrade].compactMap { $0 }.filter(\.isUnderWay).map {
+            "\($0.dry_run ? "dry run of an " : "")upgrade to PostgreSQL \($0.to): \($0.stage.rawValue)"
+        }
+        return (upgrade + copies + slots).map { "\n  " + $0 }.joined()
     }
 }

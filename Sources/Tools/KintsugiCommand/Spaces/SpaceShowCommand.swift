@@ -39,6 +39,10 @@ extension SpaceCommand {
                 print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
             }
             if let copies = space.postgres?.copies { print(Self.table(copies)) }
+            if let upgrade = space.postgres?.upgrade, !upgrade.dry_run {
+                let title = "upgrade from PostgreSQL \(upgrade.from) to \(upgrade.to): \(upgrade.stage.rawValue)"
+                print(([title] + upgrade.obstacles).joined(separator: "\n  "))
+            }
             if let lost = space.postgres?.lost_slots { print("lost slots: " + lost.joined(separator: ", ")) }
             if let behind = space.shards_behind {
                 print("behind with functions and settings: \(behind.joined(separator: ", "))")

@@ -1,0 +1,64 @@
+/// The superuser's SQL around `pg_upgrade`, for the space's database.
+package enum UpgradeScript {
+    /// A sentence in each row. From version 17 on, `pg_upgrade` fails for a slot that has not read the last record.
+    package static let obstacles = """
+        SELECT format('the transaction %L is prepared: commit it or roll it back', gid) FROM pg_prepared_xacts
+        UNION ALL SELECT format('drop the replication slot %s first', slot_name) FROM pg_replication_slots
+          WHERE slot_type = 'logical' AND current_setting('server_version_num')::int >= 170000
+        """
+
+    package static let losses = """
+        SELECT 'the replication slot ' || slot_name FROM pg_replication_slots WHERE slot_type = 'logical'
+        UNION ALL SELECT 'the rows of the unlogged table ' || oid::regclass FROM pg_class
+          WHERE relkind = 'r' AND relpersistence = 'u'
+        """
+
+    /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
+    package static func completion(from version: Int) -> String {
+        """
+        SET search_path = pg_catalog, pg_temp;
+        COMMENT ON ROLE \(Role.superuser) IS NULL;
+        DO $$ DECLARE item record; BEGIN
+          \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "")
+        END $$
+        """
+    }
+
+    /// The new programs may bring another ICU. From version 18 on, text search and trigrams follow the database's ICU locale.
+    private static let collations = """
+        FOR item IN
+          WITH here AS (SELECT * FROM pg_database WHERE datname = current_database()),
+          changed AS (SELECT oid FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
+            UNION SELECT '"default"'::regcollation FROM here WHERE datcollversion <> pg_database_collation_actual_version(oid))
+          SELECT c.oid::regclass AS name FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = relam, here
+          WHERE relkind = 'i' AND indisvalid AND c.oid >= 16384 AND (datlocprovider = 'i' AND amname IN ('gin', 'gist')
+            OR EXISTS (SELECT FROM changed WHERE changed.oid = ANY (indcollation) OR indexprs IS NOT NULL OR indpred IS NOT NULL)
+            -- The catalog's own collations have forgotten their old versions.
+            OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = ANY (indcollation) AND collprovider = 'i'))
+        LOOP EXECUTE format('REINDEX INDEX %s', item.name); END LOOP;
+        FOR item IN SELECT oid::regcollation AS name FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
+        LOOP EXECUTE format('ALTER COLLATION %s REFRESH VERSION', item.name); END LOOP;
+        EXECUTE format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database());
+        """
+
+    /// From version 16 on, `CREATEROLE` alone manages no role, and only the grantor can revoke a membership.
+    private static let memberships = """
+        FOR item IN SELECT r.oid::regrole AS role, m.oid IS NOT NULL AS is_member FROM pg_authid r
+          LEFT JOIN pg_auth_members m ON roleid = r.oid AND member = '\(Role.owner)'::regrole
+          WHERE rolname !~ '^(pg|kintsugi)_' AND NOT rolcanlogin AND NOT pg_has_role(r.oid, '\(Role.owner)', 'MEMBER')
+            AND (SELECT rolcreaterole FROM pg_authid WHERE rolname = '\(Role.owner)')
+        LOOP
+          EXECUTE format('GRANT %s TO \(Role.owner) WITH ADMIN TRUE, INHERIT %2$s, SET %2$s', item.role, item.is_member::text);
+        END LOOP;
+        FOR item IN SELECT roleid::regrole AS role, member::regrole, admin_option FROM pg_auth_members
+          WHERE pg_get_userbyid(member) !~ '^kintsugi_'
+            AND roleid IN (SELECT roleid FROM pg_auth_members WHERE member = '\(Role.owner)'::regrole AND admin_option)
+        LOOP
+          EXECUTE format('REVOKE %1$s FROM %2$s; GRANT %1$s TO %2$s WITH ADMIN %3$s GRANTED BY \(Role.owner)',
+            item.role, item.member, item.admin_option::text);
+        END LOOP;
+        FOR item IN SELECT member::regrole FROM pg_auth_members WHERE roleid = '\(Role.reader)'::regrole
+        LOOP EXECUTE format('GRANT \(Role.reader) TO %s WITH SET FALSE', item.member); END LOOP;
+        IF to_regrole('\(Role.operators)') IS NOT NULL THEN GRANT pg_use_reserved_connections TO \(Role.operators); END IF;
+        """
+}

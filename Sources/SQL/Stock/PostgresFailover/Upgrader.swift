@@ -1,0 +1,46 @@
+import AdminAPI
+
+package enum UpgradeStep: Equatable, Sendable {
+    /// Shuts the primary down, and makes a copy of its data in the new format.
+    case convert
+    /// Makes that the node's copy. Like a clone, it keeps the old version's data.
+    case adopt
+    /// Replaces the copy with the kept data.
+    case revert
+    case discardKept
+}
+
+/// The part of a `Supervisor` that takes its copy to a new major version, or back.
+struct Upgrader: Sendable {
+    private let me: Int
+    /// A timeline is begun only once (rule 3).
+    private var promotedIn: Int?
+
+    init(node: Int) { self.me = node }
+
+    /// Nil leaves the step to the usual rules.
+    mutating func next(_ record: FailoverRecord, _ copy: CopyState, _ needs: Supervisor.Needs) -> SupervisorStep? {
+        guard let upgrade = record.upgrade else { return nil }
+        if let kept = needs.keptVersion, let version = record.specification?.version {
+            if kept == version, copy == .ofOtherVersion || copy == .missing { return .upgrade(.revert) }
+            if kept < version, upgrade.stage != .cloning { return .upgrade(.discardKept) }
+        }
+        guard upgrade.stopsService else { return nil }
+        guard record.primary == self.me else { return upgrade.stage == .converting ? .wait : nil }
+        let hasConverted = needs.convertedFor == upgrade.number
+        if upgrade.stage == .converting {
+            if case .primary(record.term, _) = copy { return .upgrade(.convert) }
+            return hasConverted ? .propose(.upgrade(number: upgrade.number, command: .converted)) : nil
+        }
+        guard hasConverted, self.promotedIn != record.term else { return nil }
+        switch copy {
+        case .ofOtherVersion: return .upgrade(.adopt)
+        case .stopped: return .start
+        case .replaying: return .wait
+        case .fenced(let end, _):
+            self.promotedIn = record.term
+            return .promote(from: end)
+        case .missing, .unusable, .following, .stalled, .primary: return nil
+        }
+    }
+}

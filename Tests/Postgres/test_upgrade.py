@@ -1,0 +1,367 @@
+"""`space upgrade`, from the installed PostgreSQL to the one whose programs NEWER_POSTGRES names."""
+
+import contextlib
+import functools
+import itertools
+import json
+import os
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+import psycopg
+import pytest
+from psycopg import errors
+
+from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
+from harness.postgres import Space
+from harness.sickness import Disk
+from harness.testing import BINARY, PASSWORD, PORT
+
+OLDER = min(Path("/usr/lib/postgresql").glob("*/bin"))
+NEWER = os.environ.get("NEWER_POSTGRES")
+OLD = int(OLDER.parent.name)
+NEW = int(subprocess.check_output([f"{NEWER}/postgres", "-V"]).split()[2][:2]) if NEWER else OLD + 1
+
+
+def with_newer(test):
+    return pytest.mark.long(pytest.mark.skipif(not NEWER, reason="needs NEWER_POSTGRES")(test))
+
+
+@pytest.fixture
+def disks():
+    """A test overrides this with the megabytes of a file system for each node."""
+
+
+@pytest.fixture
+def cluster(tmp_path_factory, disks):
+    folder = tmp_path_factory.mktemp("up")
+    with contextlib.ExitStack() as stack:
+        mounted = {node: stack.enter_context(Disk(folder / str(node), disks)) for node in NODES if disks}
+        # PostgreSQL's user cannot enter the nodes' folder.
+        newer = Path(stack.enter_context(tempfile.TemporaryDirectory())) / "bin"
+        newer.parent.chmod(0o755)
+        cluster = stack.enter_context(Cluster(BINARY, folder, PORT, ["--postgres-bin", f"{OLDER}:{newer}"]))
+        cluster.disks = mounted
+        cluster.install_newer = lambda: newer.symlink_to(NEWER)
+        cluster.require_password(PASSWORD)
+        cluster.start(*NODES)
+        yield cluster
+
+
+def old_space(cluster, *options):
+    shop = Space(cluster, "shop", *options)
+    cluster.install_newer()
+    shop.roles()
+    return shop
+
+
+def command(cluster, *words, node=1):
+    target = ["--connect", cluster.address(node, "redis"), *cluster._login]
+    return subprocess.Popen([BINARY, *words, *target], env=ENVIRONMENT, stdout=subprocess.PIPE, text=True)
+
+
+def begin(shop, *options, node=1):
+    return command(shop.cluster, "space", "upgrade", "shop", "--to", str(NEW), "--json", *options, node=node)
+
+
+def outcome(process):
+    result = json.loads(process.communicate(timeout=TIMEOUT)[0])
+    assert (process.returncode == 0) == (result.get("stage") in ("done", "passed")), result
+    return result
+
+
+def upgrade(shop):
+    result = outcome(begin(shop))
+    assert result.get("stage") == "done", str(result)
+    return result
+
+
+def expect_version(shop, version):
+    """On every copy, with nothing left over."""
+    nodes = shop.roles()
+    assert shop.version == version
+    for node in nodes:
+        assert int(shop.run_directly(node, "show server_version_num")[0]) // 10000 == version
+    eventually(
+        "the clean-up",
+        lambda: not [path for node in nodes for name in ("data.*", "upgrade") for path in shop.path(node).glob(name)],
+    )
+
+
+@contextlib.contextmanager
+def writing(shop):
+    """Yields a check that writes go on and none is lost, which it also makes at its end."""
+    acknowledged, ended = [], threading.Event()
+
+    def write():
+        rows = itertools.count()
+        for node in itertools.cycle(NODES):
+            with contextlib.suppress(psycopg.Error), shop.connect(node, connect_timeout=3) as session:
+                while not ended.wait(0.02):
+                    session.execute("insert into t values (%s)", [row := next(rows)])
+                    acknowledged.append(row)
+            if ended.wait(0.05):
+                return
+
+    def check():
+        count = len(acknowledged)
+        eventually("more writes", lambda: len(acknowledged) > count)
+        assert set(acknowledged) <= set(shop.run("table t", shop.cluster.running[0]))
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        yield check
+        check()
+    finally:
+        ended.set()
+        writer.join()
+
+
+def reach(condition):
+    """Steps are too short for `eventually`."""
+    deadline = time.monotonic() + TIMEOUT
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError, IndexError):
+            if found := condition():
+                return found
+        time.sleep(0.005)
+    pytest.fail("the step was not reached")
+
+
+def has_printed(path, text):
+    return text in (path / "upgrade/tool.log").read_text()
+
+
+@contextlib.contextmanager
+def held_in_conversion(shop, primary):
+    """Suspends `pg_upgrade`, and yields its process ID."""
+    reach(lambda: has_printed(shop.path(primary), "Performing Upgrade"))
+    pid = int(subprocess.check_output(["pgrep", "-x", "-P", str(shop.cluster.pid(primary)), "pg_upgrade"]))
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield pid
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+
+def test_an_upgrade_without_the_programs_changes_nothing(cluster, refusal):
+    shop = Space(cluster, "shop")
+    shop.roles()
+    assert f"has PostgreSQL {OLD} already" in refusal("space", "upgrade", "shop", "--to", str(OLD))
+    assert "no space of kind postgres" in refusal("space", "upgrade", "default", "--to", str(NEW))
+    with shop.connect() as session:
+        obstacles = sorted(text.partition(" is missing")[0] for text in outcome(begin(shop))["obstacles"])
+        assert obstacles == [f"node {node}: PostgreSQL {NEW}" for node in NODES]
+        session.execute("insert into t values (1)")
+
+
+@with_newer
+def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(cluster, user):
+    extensions = ["--extensions", "pg_trgm,amcheck,pg_stat_statements", "--set", "shared_preload_libraries=pg_stat_statements"]
+    shop = old_space(cluster, "--locale", "sv", "--allow-roles", "--logical-decoding", "--set", "work_mem=7MB", *extensions)
+    web, reader, dba = user("web", "connect"), user("report", "read"), user("dba", "admin", "*")
+    shop.run("""
+        create role clerks; grant clerks to web; create schema jobs; grant all on schema jobs to web;
+        create table notes (author name, body text unique); create index on notes using gin (body gin_trgm_ops);
+        insert into notes values ('web', 'ära'), ('web', 'Zebra'), ('web', 'apa'), ('other', 'secret');
+        grant select on notes to clerks; create policy own on notes using (author = current_user);
+        alter table notes enable row level security, force row level security;
+        create view sessions as select pid, pg_cancel_backend(pid) from pg_stat_activity;
+        select lo_from_bytea(77, 'large'); create unlogged table scratch (); alter database shop set lock_timeout = '9s';
+        grant select on notes to kintsugi_reader; grant execute on function lo_creat to web""")
+    shop.run("create table jobs.queue as select generate_series(1, 100); alter role web set timezone = 'Japan'", **web)
+    slot = ["--slot", "feed", "--create-slot", "--dbname", shop.url(1)]
+    subprocess.run([shop.program("pg_recvlogical"), *slot], check=True)
+
+    with writing(shop):
+        losses = upgrade(shop)["losses"]
+    assert losses == ["the replication slot feed", "the rows of the unlogged table public.scratch"]
+    expect_version(shop, NEW)
+    cluster.kill(primary := shop.roles()[0])
+    cluster.start(primary)
+    expect_version(shop, NEW)
+
+    assert shop.run("select body from notes order by 1", **web) == ["apa", "Zebra", "ära"]
+    assert shop.run("table notes") == []
+    assert shop.run("select count(*) from jobs.queue", **reader) == [100]
+    assert shop.run("select tableowner from pg_tables where tablename = 'queue'") == ["web"]
+    settings = "select current_setting(unnest('{work_mem,lock_timeout,timezone}'::text[]))"
+    assert shop.run(settings, **web) == ["7MB", "9s", "Japan"]
+    assert shop.run("select lo_get(77), bt_index_check('notes_body_key'), pg_stat_statements_reset()") == [b"large"]
+    current = "datcollversion = pg_database_collation_actual_version(oid)"
+    assert shop.run(f"select {current} from pg_database where datname = 'shop'") == [True]
+    with shop.connect(**web):
+        assert HOST in shop.run("select host(client_addr) from pg_stat_activity where usename = 'web'", **dba)
+    shop.run("select lo_creat(-1)", **web)
+    shop.run("revoke clerks from web")
+    for login, sql in (web, "table notes"), (web, "select lo_create(0)"), (reader, "set role kintsugi_reader"):
+        with pytest.raises(errors.InsufficientPrivilege):
+            shop.run(sql, **login)
+    eventually("the lost slot", lambda: shop.info()["postgres"].get("lost_slots") == ["feed"])
+    cluster.ask("backup", "create", str(cluster.folder / "vault"), "--space", "shop")
+    cluster.ask("backup", "restore", str(cluster.folder / "vault"), "--space", "shop", "--as", "copy")
+
+
+@with_newer
+def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
+    shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")
+    shop.run("create view outdated as select checkpoints_timed from pg_stat_bgwriter; create table odd (f regproc)")
+    shop.run("begin; insert into t values (1); prepare transaction 'open'")
+    with shop.connect() as session:
+        obstacles = "\n".join(outcome(begin(shop, "--dry-run"))["obstacles"])
+        print(obstacles)
+        for name in "'open'", "outdated", "old_snapshot", "node 1", "node 2", "node 3":
+            assert name in obstacles
+        session.execute("commit prepared 'open'")
+        session.execute("drop view outdated")
+        shop.alter("--drop-extensions", "old_snapshot")
+        assert "public.odd.f" in outcome(begin(shop))["obstacles"][0]
+        session.execute("drop table odd")
+        assert outcome(begin(shop, "--dry-run"))["stage"] == "passed"
+        session.execute("table t")
+    expect_version(shop, OLD)
+
+
+# By the directories of the primary and of a standby.
+STEPS = {
+    "checking": lambda primary, _: (primary / "upgrade/data/postmaster.pid").exists(),
+    "stopping": lambda primary, _: not (primary / "run/.s.PGSQL.5432").exists(),
+    "dumping": lambda primary, _: (primary / "upgrade/run/.s.PGSQL.5433").exists(),
+    "restoring": lambda primary, _: has_printed(primary, "Restoring global"),
+    "copying": lambda primary, _: has_printed(primary, "Copying user"),
+    "adopting": lambda primary, _: (primary / "data.kept").exists(),
+    "cloning": lambda _, standby: (standby / "data.new").exists(),
+    "following": lambda _, standby: (standby / "data.kept").exists(),
+    "serving": lambda primary, _: int((primary / "data/PG_VERSION").read_text()) == NEW and not (primary / "data.kept").exists(),
+}
+
+
+@with_newer
+@pytest.mark.parametrize(("victim", "strategy"), [("primary", "consensus"), ("standby", "in-sync"), ("all", "consensus")])
+def test_a_node_is_killed_at_each_step(cluster, victim, strategy):
+    shop = old_space(cluster, "--strategy", strategy)
+    with writing(shop) as check:
+        for step, is_reached in STEPS.items():
+            primary, standby, other = shop.roles()
+            victims = {"primary": [primary], "standby": [standby], "all": NODES}[victim]
+            process = begin(shop, node=other)
+            reach(functools.partial(is_reached, shop.path(primary), shop.path(standby)))
+            cluster.kill(*victims)
+            process.kill()
+            process.communicate()
+            if victim != "all":
+                check()
+            cluster.start(*victims)
+            check()
+            result = shop.info()["postgres"]["upgrade"]
+            print(step, result)
+            expect_version(shop, {"done": NEW, "abandoned": OLD}[result["stage"]])
+            if result["stage"] == "done":
+                break
+        # The kill in the last step but one races with the end.
+        assert result["stage"] == "done" and step in ("following", "serving")
+
+
+@with_newer
+def test_other_commands_are_refused_and_a_dead_command_changes_nothing(cluster, refusal):
+    shop = old_space(cluster, "--strategy", "primary-backup")
+    with writing(shop):
+        primary, standby, _ = shop.roles()
+        process = begin(shop)
+        with held_in_conversion(shop, primary):
+            process.kill()
+            process.communicate()
+            assert "under way" in refusal("space", "upgrade", "shop", "--to", str(NEW))
+            assert "under way" in refusal("space", "alter", "shop", "--copies", "2")
+            assert "under way" in refusal("space", "rebuild", "shop", "--node", str(standby))
+            assert "under way" in refusal("transfer", "--group", "shop", "--to", str(standby))
+            status = command(cluster, "status").communicate()[0]
+            print(status)
+            assert "is being upgraded" in status and shop.info().get("leader") is None
+            backup = command(cluster, "backup", "create", cluster.folder / "vault", "--space", "shop")
+        expect_version(shop, NEW)
+    print(backup.communicate(timeout=TIMEOUT), cluster.say("incidents"))
+    if backup.returncode == 0:
+        cluster.ask("backup", "restore", str(cluster.folder / "vault"), "--space", "shop", "--as", "copy")
+
+
+@with_newer
+def test_pg_upgrade_dies_a_node_stops_and_the_space_is_dropped(cluster):
+    shop = old_space(cluster)
+    with writing(shop):
+        primary, process = shop.roles()[0], begin(shop)
+        with held_in_conversion(shop, primary) as pid:
+            os.kill(pid, signal.SIGKILL)
+        assert "pg_upgrade failed" in outcome(process)["obstacles"][0]
+        expect_version(shop, OLD)
+
+        primary, standby, _ = shop.roles()
+        process = begin(shop, node=standby)
+        with held_in_conversion(shop, primary):
+            cluster.stop(primary)
+        assert outcome(process)["stage"] == "abandoned"
+        cluster.start(primary)
+        expect_version(shop, OLD)
+
+    primary, process = shop.roles()[0], begin(shop)
+    with held_in_conversion(shop, primary):
+        cluster.ask("space", "drop", "shop")
+        assert "dropped" in str(outcome(process))
+        eventually("the deletion", lambda: not any(shop.path(node).exists() for node in NODES))
+
+
+@with_newer
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+@pytest.mark.parametrize("disks", [600])
+def test_a_disk_fills(cluster):
+    shop = old_space(cluster)
+    with writing(shop) as check:
+        with cluster.disks[shop.roles()[1]].filled(leaving=130 << 20):
+            assert "more free disk" in str(outcome(begin(shop, "--dry-run")))
+        for role in range(2):
+            nodes, process = shop.roles(), begin(shop)
+            with contextlib.ExitStack() as full:
+                with held_in_conversion(shop, nodes[0]):
+                    full.enter_context(cluster.disks[nodes[role]].filled(leaving=4 << 20))
+                result = outcome(process)
+                print(result)
+                assert result["stage"] == "abandoned"
+                check()
+            expect_version(shop, OLD)
+        upgrade(shop)
+
+
+@with_newer
+def test_the_archive_restores_moments_before_and_after(cluster, monkeypatch):
+    def archived_moment():
+        now = int(time.time()) + 1
+
+        def is_archived():
+            spaces = json.loads(command(cluster, "backup", "status", "--json").communicate()[0]).get("archive", {}).get("spaces", [])
+            return [period for row in spaces if row["name"] == "shop" for period in row["periods"] if period["until_ms"] > now * 1000]
+
+        eventually("the archive", is_archived)
+        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now))
+
+    monkeypatch.setitem(ENVIRONMENT, "KINTSUGI_POSTGRES_BIN", f"{OLDER}:{NEWER}")
+    shop = old_space(cluster, "--copies", "1")
+    (cluster.folder / "key").write_text(os.urandom(32).hex())
+    target = [str(cluster.folder / "vault"), "--key-file", str(cluster.folder / "key")]
+    cluster.ask("backup", "schedule", *target, "--continuous")
+    moments = {}
+    for version in OLD, NEW:
+        if version == NEW:
+            upgrade(shop)
+        archived_moment()
+        shop.run(f"insert into t values ({version})")
+        moments[version] = archived_moment()
+    for version, moment in moments.items():
+        shop.name = f"at{version}"
+        cluster.ask("backup", "restore", *target, "--space", "shop", "--at", moment, "--as", shop.name)
+        assert (shop.version, shop.run("table t")) == (version, sorted({OLD, version}))
