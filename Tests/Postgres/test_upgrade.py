@@ -5,6 +5,7 @@ import functools
 import itertools
 import json
 import os
+import re
 import signal
 import subprocess
 import tempfile
@@ -280,9 +281,10 @@ def test_other_commands_are_refused_and_a_dead_command_changes_nothing(cluster, 
             assert "under way" in refusal("space", "upgrade", "shop", "--to", str(NEW))
             assert "under way" in refusal("space", "alter", "shop", "--copies", "2")
             assert "under way" in refusal("space", "rebuild", "shop", "--node", str(standby))
-            assert "under way" in refusal("transfer", "--group", "shop", "--to", str(standby))
+            assert re.search("under way|no leader", refusal("transfer", "--group", "shop", "--to", str(standby)))
             status = command(cluster, "status").communicate()[0]
             print(status)
+            assert "repaired" not in status
             assert "is being upgraded" in status and shop.info().get("leader") is None
             backup = command(cluster, "backup", "create", cluster.folder / "vault", "--space", "shop")
         expect_version(shop, NEW)

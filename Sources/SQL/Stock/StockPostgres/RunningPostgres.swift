@@ -233,7 +233,8 @@ final class RunningPostgres {
         state.primary = record.lastService.map { NodeID(UInt32(clamping: $0.primary)) }
         state.term = Self.term(record.lastService?.term ?? 0)
         state.isServing = record.isServing(with: available)
-        state.recovering = record.holders.filter { !record.isInService($0) }.map { NodeID(UInt32(clamping: $0)) }
+        let recovering = record.isStoppedForUpgrade ? [] : record.holders.filter { !record.isInService($0) }
+        state.recovering = recovering.map { NodeID(UInt32(clamping: $0)) }
         state.losses = record.losses.map { loss in
             let folder = CopyDirectory.quarantine(of: loss.ended.term)
             return WALLoss(
