@@ -164,8 +164,15 @@ def test_an_upgrade_without_the_programs_changes_nothing(cluster, refusal):
 
 @with_newer
 def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(cluster, user):
-    extensions = ["--extensions", "pg_trgm,amcheck,pg_stat_statements", "--set", "shared_preload_libraries=pg_stat_statements"]
-    shop = old_space(cluster, "--locale", "sv", "--allow-roles", "--logical-decoding", "--set", "work_mem=7MB", *extensions)
+    extensions = [
+        "--extensions",
+        "pg_trgm,amcheck,pg_stat_statements",
+        "--set",
+        "shared_preload_libraries=pg_stat_statements",
+    ]
+    shop = old_space(
+        cluster, "--locale", "sv", "--allow-roles", "--logical-decoding", "--set", "work_mem=7MB", *extensions
+    )
     web, reader, dba = user("web", "connect"), user("report", "read"), user("dba", "admin", "*")
     shop.run("""
         create role clerks; grant clerks to web; create schema jobs; grant all on schema jobs to web;
@@ -239,12 +246,16 @@ STEPS = {
     "adopting": lambda primary, _: (primary / "data.kept").exists(),
     "cloning": lambda _, standby: (standby / "data.new").exists(),
     "following": lambda _, standby: (standby / "data.kept").exists(),
-    "serving": lambda primary, _: int((primary / "data/PG_VERSION").read_text()) == NEW and not (primary / "data.kept").exists(),
+    "serving": lambda primary, _: (
+        int((primary / "data/PG_VERSION").read_text()) == NEW and not (primary / "data.kept").exists()
+    ),
 }
 
 
 @with_newer
-@pytest.mark.parametrize(("victim", "strategy"), [("primary", "consensus"), ("standby", "in-sync"), ("all", "consensus")])
+@pytest.mark.parametrize(
+    ("victim", "strategy"), [("primary", "consensus"), ("standby", "in-sync"), ("all", "consensus")]
+)
 def test_a_node_is_killed_at_each_step(cluster, victim, strategy):
     shop = old_space(cluster, "--strategy", strategy)
     with writing(shop) as check:
@@ -345,8 +356,18 @@ def test_the_archive_restores_moments_before_and_after(cluster, monkeypatch):
         now = int(time.time()) + 1
 
         def is_archived():
-            spaces = json.loads(command(cluster, "backup", "status", "--json").communicate()[0]).get("archive", {}).get("spaces", [])
-            return [period for row in spaces if row["name"] == "shop" for period in row["periods"] if period["until_ms"] > now * 1000]
+            spaces = (
+                json.loads(command(cluster, "backup", "status", "--json").communicate()[0])
+                .get("archive", {})
+                .get("spaces", [])
+            )
+            return [
+                period
+                for row in spaces
+                if row["name"] == "shop"
+                for period in row["periods"]
+                if period["until_ms"] > now * 1000
+            ]
 
         eventually("the archive", is_archived)
         return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now))

@@ -51,7 +51,8 @@ extension FailoverWorld {
         case .convert:
             self.stopServer(node)
             if self.random.chance(9, in: 10) { self.copies[node].needs.convertedFor = copy.view.upgrade?.number }
-        case .adopt: self.replaceData(of: node, with: copy.wal?.map { ModelRecord(timeline: 1, id: $0.id, kind: $0.kind) })
+        case .adopt:
+            self.replaceData(of: node, with: copy.wal?.map { ModelRecord(timeline: 1, id: $0.id, kind: $0.kind) })
         case .revert:
             self.replaceData(of: node, with: copy.kept?.wal)
             self.copies[node].kept = nil
