@@ -265,3 +265,21 @@ def test_a_file_of_redis_is_compared_in_a_sharded_cache(node, tmp_path):
     done = kintsugi("space", "import", "sharded", tmp_path / "dump.rdb", "--shards", 3)
     assert done.returncode == 0, done.stderr
     assert f"imported {keys} keys" in done.stdout
+
+
+def test_several_files_go_into_one_cache_unless_they_contradict_each_other(node, tmp_path):
+    for name, version in [("ab", 1), ("cd", 1), ("ea", 1), ("f", 2)]:
+        with exported(tmp_path / name) as source:
+            source.mset(dict.fromkeys(name, name))
+            code = f"#!lua name=app\nredis.register_function('version', function() return {version} end)"
+            source.function_load(code, replace=True)
+    (tmp_path / "cut").write_bytes((tmp_path / "f").read_bytes()[:-3])
+    words = ["space", "import", "default", "--replace", tmp_path / "ab", tmp_path / "cd"]
+    for last, reason in [("ea", "both have the key 'a'"), ("f", "differ in the library 'app'"), ("cut", "ends early")]:
+        refused = kintsugi(*words, tmp_path / last)
+        assert refused.returncode == 1 and reason in refused.stderr and str(tmp_path / last) in refused.stderr
+        assert cache().keys() == [b"f"]
+    assert "imported 4 keys" in kintsugi(*words).stdout
+    assert cache().mget(*"abcdf") == [b"ab", b"ab", b"cd", b"cd", None]
+    assert cache().fcall("version", 0) == 1
+    cache().function_flush()

@@ -5,11 +5,6 @@ import Terminal
 
 /// A file of Redis's on a disk here. It is looked at in place, so that it takes no memory of its own, however long it is.
 final class CacheFile {
-    /// What a key takes in memory beside its name and value.
-    private static let leastBytesPerKey = 16
-    /// The most that RESTORE takes beside the key and the value: an expiry, a checksum and options.
-    private static let restoreArgumentBytes = 40
-
     let path: String
     private let bytes: UnsafeRawBufferPointer
 
@@ -48,24 +43,6 @@ final class CacheFile {
     deinit { munmap(UnsafeMutableRawPointer(mutating: self.bytes.baseAddress!), self.bytes.count) }
 
     func forEach(_ body: (RedisFile.Part) throws -> Void) throws { try RedisFile(self.bytes).forEach(body) }
-
-    /// A low estimate of the quota that its keys need. The largest is left out, since one write may exceed a quota.
-    func leastMemory(withExpiringKeys: Bool) throws -> Int {
-        let now = UInt64(time(nil)) * 1000
-        var total = 0
-        var largest = 0
-        try self.forEach { part in
-            guard case .value(let value) = part else { return }
-            if let expiry = value.expiry, !withExpiringKeys || expiry <= now { return }
-            var sent = 0
-            try value.forEachCommand { words in sent += words.dropFirst(2).reduce(0) { $0 + $1.count } }
-            // A large value is sent as text, which may be longer than its form in memory.
-            let bytes = value.key.count + (value.isLarge ? sent / 2 : max(0, sent - Self.restoreArgumentBytes))
-            total += bytes + Self.leastBytesPerKey
-            largest = max(largest, bytes)
-        }
-        return total - largest
-    }
 
     /// Looks at all there is; throws where any of it is damaged.
     func contents(_ body: (RedisFile.Value) throws -> Void = { _ in }) throws -> Contents {

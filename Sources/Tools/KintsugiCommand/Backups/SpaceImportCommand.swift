@@ -8,7 +8,7 @@ import Terminal
 extension SpaceCommand {
     struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Restore a cache from a file, or move a PostgreSQL database in.",
+            abstract: "Restore a cache from files, or move a PostgreSQL database in.",
             discussion: """
                 Takes what `kintsugi space export` writes, and what Redis (2.6 to 8.8) and Valkey (up to 9.1) save: dump.rdb. The file \
                 is validated before anything is written, and compared with the cache afterwards. Keys that have expired \
@@ -17,6 +17,9 @@ extension SpaceCommand {
                   kintsugi space import sessions sessions.backup --replace --dir /tmp/k
                 Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
 
+                From a Redis Cluster, give the files of all masters at once. A key that is in two of them is refused.
+                  kintsugi space import sessions master-1.rdb master-2.rdb master-3.rdb --shards 6 --dir /tmp/k
+
                 From a postgresql:// URL it copies that database with its roles, owners, grants and policies into an empty \
                 space of kind postgres. It first lists what the space cannot take. It runs psql and pg_dump, which read PGPASSWORD.
                   kintsugi space import shop postgresql://postgres@old/shop --dir /tmp/k
@@ -24,6 +27,7 @@ extension SpaceCommand {
 
         @Argument(help: "The space.") var name: String
         @Argument(help: "The file, or the database's URL.") var file: String
+        @Argument(help: "Further files for the same cache.") var moreFiles: [String] = []
         @Flag(help: "Delete the space's keys first.") var replace = false
         @Option(help: "Create the space with this many shards.") var shards: Int?
         @Flag(help: "Import a database although the space sorts text by another locale.") var changeLocale = false
@@ -36,14 +40,17 @@ extension SpaceCommand {
 
         func run() throws {
             if ["postgresql://", "postgres://"].contains(where: self.file.hasPrefix) {
+                guard self.moreFiles.isEmpty else { throw CommandFailure.usage("Give one database at a time.") }
                 return try self.importDatabase()
             }
             guard self.skip.isEmpty else { throw CommandFailure.usage("--skip is for databases.") }
-            let file = try CacheFile(self.file)
-            let contents = try file.contents { try Self.check($0) }
-            if !contents.missingShards.isEmpty {
-                let shards = contents.missingShards.joined(separator: ", ")
-                note("Warning: \(self.file) was exported with --partial, and lacks the keys of \(shards).")
+            let paths = [self.file] + self.moreFiles
+            let source = CacheImport(files: try paths.map { try CacheFile($0) })
+            let parts = try source.contents(Self.check)
+            let contents = CacheFile.Contents(joining: parts)
+            for (path, part) in zip(paths, parts) where !part.missingShards.isEmpty {
+                let shards = part.missingShards.joined(separator: ", ")
+                note("Warning: \(path) was exported with --partial, and lacks the keys of \(shards).")
             }
             let space = try self.space(for: contents)
             try SpaceCommand.mustBeCache(space)
@@ -55,17 +62,18 @@ extension SpaceCommand {
             }
             // The space `default` has 16 databases, any other one.
             let number = space.number == 0 ? nil : space.number
-            if let highest = contents.databases.max(), highest > (number == nil ? 15 : 0) {
+            for (path, part) in zip(paths, parts) {
+                guard let highest = part.databases.max(), highest > (number == nil ? 15 : 0) else { continue }
                 throw CommandFailure(
                     code: 1,
                     message:
-                        "\(self.file) has keys in database \(highest). Only the space 'default' has several: 0 to 15.")
+                        "\(path) has keys in database \(highest). Only the space 'default' has several: 0 to 15.")
             }
-            try Self.checkQuota(of: space, for: file)
+            try Self.checkQuota(of: space, for: source)
             if !space.leaderless.isEmpty { note("waiting for a leader of \(space.leaderless.joined(separator: ", "))") }
             let sender = CacheSender(addresses: try CacheAddresses(self.target), number: number)
             try sender.makeRoom(in: self.name, replaces: self.replace)
-            try Self.send(file, by: sender)
+            try Self.send(source, by: sender)
             SpaceCommand.report(self.name, self.file, contents, self.target) { "imported \($0), as of \($1)" }
         }
 
@@ -88,20 +96,20 @@ extension SpaceCommand {
             return space
         }
 
-        private static func checkQuota(of space: SpaceInfo, for file: CacheFile) throws {
+        private static func checkQuota(of space: SpaceInfo, for source: CacheImport) throws {
             guard let quota = space.maxmemory, let policy = space.maxmemory_policy, !policy.hasPrefix("allkeys") else {
                 return
             }
-            let needed = try file.leastMemory(withExpiringKeys: !policy.hasPrefix("volatile"))
+            let needed = try source.leastMemory(withExpiringKeys: !policy.hasPrefix("volatile"))
             guard needed > quota else { return }
             throw CommandFailure(
                 code: 1,
                 message:
-                    "\(file.path) needs at least \(size(needed)), and the quota of \(space.name) is \(size(quota)): "
+                    "The import needs at least \(size(needed)), and the quota of \(space.name) is \(size(quota)): "
                     + "raise it with `kintsugi space alter --maxmemory`. Nothing was changed.")
         }
 
-        private static func send(_ file: CacheFile, by sender: CacheSender) throws {
+        private static func send(_ source: CacheImport, by sender: CacheSender) throws {
             var writing = Progress("imported")
             var comparing = Progress("compared")
             let evicted: Int
@@ -110,7 +118,7 @@ extension SpaceCommand {
                     writing.end()
                     comparing.end()
                 }
-                evicted = try sender.load(file.forEach) { step in
+                evicted = try sender.load(source.forEach) { step in
                     switch step {
                     case .written(let bytes): writing.show(bytes)
                     case .compared(let bytes): comparing.show(bytes)
