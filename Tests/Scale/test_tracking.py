@@ -51,6 +51,18 @@ def test_changes_are_told_and_own_ones_are_not(cluster, has_replica):
     assert client.read() == ["invalidate", ["b"]]
 
 
+@pytest.mark.parametrize("has_replica", [True, False])
+def test_a_script_tracks_what_it_reads_after_its_write(cluster, has_replica):
+    created = space(cluster, f"create locked{int(has_replica)} --copies 1")
+    node = created["nodes"][0] if has_replica else created["nodes"][0] % 3 + 1
+    holder, other = (Connection(cluster, node, created["number"]) for _ in range(2))
+    assert [holder.ask("CLIENT TRACKING ON"), holder.ask("GET warm")] == ["OK", None]
+    assert holder.ask("EVAL \"redis.call('set', 'lock', 1) return redis.call('get', 'lock')\" 0") == "1"
+    assert holder.ask("PING") == "PONG"
+    assert other.ask("DEL lock") == "1"
+    assert holder.read() == ["invalidate", ["lock"]]
+
+
 def test_a_user_hears_only_of_its_keys_and_redirects_only_to_itself(cluster):
     number = space(cluster, "create guarded")["number"]
     admin = Connection(cluster, 1, number)

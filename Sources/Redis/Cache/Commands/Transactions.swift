@@ -8,6 +8,20 @@ extension CommandTable {
         CommandSpec(.discard, "discard", 1, .local),
         CommandSpec(.unwatch, "unwatch", 1, .local),
     ]
+
+    /// None if it is no transaction.
+    static func commands(inTransaction command: UnsafeRawBufferPointer) -> [UnsafeRawBufferPointer] {
+        guard var reader = CommandReader(command), reader.id == .exec, let head = reader.next(), head.count == 4 else {
+            return []
+        }
+        let watched = Int(UInt32(littleEndian: head.loadUnaligned(as: UInt32.self)))
+        return Array(reader.remainingArguments.dropFirst(watched))
+    }
+
+    /// Such a transaction needs no log entry. Checking its watched keys is a read too.
+    package static func onlyReads(transaction: UnsafeRawBufferPointer) -> Bool {
+        Self.commands(inTransaction: transaction).allSatisfy { CommandReader($0)?.id.map(Self.spec)?.kind == .read }
+    }
 }
 
 /// What a watched key is checked against, in one number: its database in the upper byte, below it the index from which it
@@ -56,6 +70,11 @@ extension CacheMachine {
                 ? WatchReply.absent : WatchReply.present
         }
         reply.bytes.insert(contentsOf: letters, at: reply.bytes.count - 2)
+    }
+
+    /// One that resumes has been checked.
+    func mayRead(transaction: UnsafeRawBufferPointer) -> Bool {
+        self.long.transaction != nil || CommandTable.onlyReads(transaction: transaction)
     }
 
     /// False where it has paused.

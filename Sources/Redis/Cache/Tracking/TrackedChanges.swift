@@ -16,6 +16,9 @@ struct TrackedChanges {
     var otherNodes = 0
     private var changed = KeyList()
     private var read = KeyList()
+    /// Those of `read` that have changed after a read, and those that have not changed since their last one.
+    private var outdated = KeyList()
+    private var current: Set<[UInt8]> = []
     private var isEverything = false
 
     /// Each key once, in the order in which they came.
@@ -36,26 +39,36 @@ struct TrackedChanges {
     var isOn: Bool { self.isWantedHere || self.otherNodes > 0 }
     var isEmpty: Bool { !self.isEverything && self.changed.keys.isEmpty && self.read.keys.isEmpty }
 
-    mutating func noteChanged(_ key: UnsafeRawBufferPointer) { self.changed.add(Array(key)) }
+    mutating func noteChanged(_ key: UnsafeRawBufferPointer) {
+        let key = Array(key)
+        self.changed.add(key)
+        if self.current.remove(key) != nil { self.outdated.add(key) }
+    }
+
     mutating func noteAllChanged() { if self.isOn { self.isEverything = true } }
 
     /// - Parameter call: of a script, in canonical form.
     mutating func noteRead(_ call: [UInt8]) {
         guard self.isOn else { return }
-        for key in call.withUnsafeBytes(CommandTable.keysRead) { self.read.add(key) }
+        for key in call.withUnsafeBytes(CommandTable.keysRead) where !self.read.isFull {
+            self.read.add(key)
+            self.current.insert(key)
+        }
     }
 
-    mutating func forgetReads() { self.read = KeyList() }
+    mutating func forgetReads() { (self.read, self.outdated, self.current) = (KeyList(), KeyList(), []) }
 
+    /// A script's client hears of a change that followed its read, and tracks what it read after the last change.
     mutating func take(into notices: inout [Notice]) {
-        if !self.read.keys.isEmpty { notices.append(.scriptRead(self.read.keys)) }
+        if !self.outdated.keys.isEmpty { notices.append(.scriptRead(self.outdated.keys)) }
         if self.isEverything || self.changed.isFull || self.read.isFull {
             notices.append(.invalidated(.everything))
         } else if !self.changed.keys.isEmpty {
             notices.append(.invalidated(.keys(self.changed.keys)))
         }
+        if !self.current.isEmpty { notices.append(.scriptRead(self.read.keys.filter(self.current.contains))) }
         self.changed = KeyList()
-        self.read = KeyList()
+        self.forgetReads()
         self.isEverything = false
     }
 }
@@ -92,14 +105,5 @@ extension CommandTable {
         guard spec.kind == .read else { return Self.commands(inTransaction: command).flatMap(Self.keysRead) }
         let arguments = reader.remainingArguments
         return spec.keyPlaces(arguments.count) { arguments[$0] }.map { Array(arguments[$0]) }
-    }
-
-    /// None if it is no transaction.
-    private static func commands(inTransaction command: UnsafeRawBufferPointer) -> [UnsafeRawBufferPointer] {
-        guard var reader = CommandReader(command), reader.id == .exec, let head = reader.next(), head.count == 4 else {
-            return []
-        }
-        let watched = Int(UInt32(littleEndian: head.loadUnaligned(as: UInt32.self)))
-        return Array(reader.remainingArguments.dropFirst(watched))
     }
 }
