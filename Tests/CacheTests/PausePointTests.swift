@@ -18,6 +18,7 @@ final class ServedCache {
     /// The last command in the slow log.
     private(set) var slow: [[UInt8]] = []
     var stateLimit = 1 << 20
+    var version = Feature.meteredScripts.version
 
     init(_ machine: CacheMachine = .small()) {
         self.machine = machine
@@ -41,7 +42,7 @@ final class ServedCache {
     func run(_ command: [UInt8], isRead: Bool = false, budget: (Int) -> Int = { _ in .max }) -> Outcome {
         let index = self.machine.appliedIndex + 1
         var call = Call(index: index, time: WallTime(nanoseconds: index * 1_000_000), random: index)
-        (call.version, call.stateLimit) = (Feature.meteredScripts.version, self.stateLimit)
+        (call.version, call.stateLimit) = (self.version, self.stateLimit)
         var script: PausedScript?
         for turn in 0..<2_000_000 {
             call.budget = budget(turn)

@@ -12,7 +12,7 @@ import Testing
     /// They came or changed after Redis 7.0: see `LaterCommandTests`.
     private static let later = Set(
         CommandTable.specs.filter(\.id.needsVersion8).map { "\($0.name)" }
-            + ["hscan", "zrank", "zrevrank", "client|setinfo", "client|no-touch"])
+            + ["hscan", "zrank", "zrevrank", "client|setinfo", "client|no-touch", "client|capa"])
 
     private static func ask(_ socket: ClientSocket, _ words: [String]) throws -> [UInt8] {
         try socket.replies(to: encode(words.map { Array($0.utf8) }), count: 1)[0]
@@ -143,7 +143,8 @@ import Testing
         let all = Reply(try Self.ask(theirs, ["COMMAND", "LIST"])).elements.map {
             String(decoding: $0.bytes, as: UTF8.self)
         }
-        let others = all.filter { !$0.contains("|") && !Self.names.contains($0) }
+        let known = Self.names + ["readonly", "readwrite", "module"]
+        let others = all.filter { !$0.contains("|") && !known.contains($0) }
         #expect(others.count > 10)
         for name in others {
             #expect(

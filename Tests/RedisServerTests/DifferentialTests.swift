@@ -250,13 +250,16 @@ private struct Comparison {
         return requests.count
     }
 
-    /// What Redis 7.0 refuses and 7.4 takes. `LaterCommandDifferentialTests` compares those.
+    /// What Redis 7.0 and 7.4 answer differently. `LaterCommandDifferentialTests` compares those.
     private static func isOfLaterRedis(_ request: [[UInt8]]) -> Bool {
         func has(_ word: String) -> Bool { request.contains { $0.elementsEqual(word.utf8) { $0 | 0x20 == $1 } } }
         return switch String(decoding: request.first ?? [], as: UTF8.self).lowercased() {
         case "zrank", "zrevrank": request.count > 3
         case "scan", "hscan", "sscan", "zscan": has("novalues")
-        case "xread", "xreadgroup": has("+")
+        case "xread", "xreadgroup":
+            has("+") || has("streams") && request.drop { $0.map { $0 | 0x20 } != Array("streams".utf8) }.count % 2 == 0
+        case "xgroup", "xinfo": has("createconsumer") || has("consumers")
+        case "xsetid": true
         default: false
         }
     }

@@ -173,6 +173,8 @@ extension ClientSocket {
         try node.move(to: 2)
         let client = try node.connect()
         for spec in CommandTable.specs where spec.kind != .local || spec.id == .cluster {
+            // A connection that has listed keys is no longer redirected.
+            let client = [.scan, .keys, .randomkey].contains(spec.id) ? try node.connect() : client
             for rest in ["", "9", "9 9", "keyslot", "0 0 streams", "1 1 1 1 1 streams"] {
                 #expect(try client.run("\(spec.name) \(rest)").count == 1)
             }
@@ -201,6 +203,16 @@ extension ClientSocket {
         #expect(try !client.run("INFO everything")[0].contains("Keyspace"))
         #expect(
             try client.run("SENTINEL", "SENTINEL master", "SENTINEL failover main").count { $0.hasPrefix("-ERR") } == 3)
+    }
+
+    @Test func trackingIsAcceptedAndTellsOfNoKey() throws {
+        let node = try DiscoveryServer(.sentinel)
+        defer { node.stop() }
+        let client = try node.connect()
+        #expect(
+            try client.run("HELLO 3", "CLIENT TRACKING ON BCAST", "CLIENT CAPA redirect").suffix(2) == ["+OK", "+OK"])
+        #expect(try node.server.connect().run("SET secret 1") == ["+OK"])
+        #expect(try client.run("PING") == ["+PONG"])
     }
 
     @Test func subscribersHearOfFailuresOnly() throws {

@@ -62,7 +62,7 @@ struct LaterCommandDifferentialTests {
             case 22: return self.pick("waitaof 0 0 0", "waitaof 2 0 0", "client no-touch on", "client no-touch x")
             default:
                 return self.pick(
-                    "rpush l a", "eval return(server.call('blpop','l',0)) 0",
+                    "rpush l a", "lpos l a rank \(Int64.min)", "eval return(server.call('blpop','l',0)) 0",
                     "eval return(redis.call('xread','block',0,'streams','x','+')) 0")
             }
         }
@@ -87,6 +87,33 @@ struct LaterCommandDifferentialTests {
                 let wanted = line == "waitaof 0 0 0" ? "*2\r\n:1\r\n:0\r\n" : expected
                 try #require(given == wanted, "seed \(DifferentialTests.seed): \(line)")
             }
+        }
+    }
+
+    @Test func consumersAreSeenAlike() throws {
+        let reference = try ReferenceServer(isValkey: true)
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let (theirs, ours) = (try reference.connect(), try server.connect())
+        var generator = Generator(random: Random(seed: DifferentialTests.seed))
+        let lines = (0..<3000).map { _ in
+            let (name, id) = (generator.pick("a", "b", "c"), "7-\(generator.random.below(4))")
+            let rare = generator.pick(
+                "del s", "xsetid s \(id)", "xsetid s x", "xdel s \(id)", "xread streams s t 0",
+                "xreadgroup group g a streams s t >")
+            return generator.pick(
+                rare, rare, "xgroup create s g 0 mkstream", "xadd s 7-* f v", "xinfo consumers s g",
+                "xinfo consumers s g",
+                "xgroup createconsumer s g \(name)", "xgroup delconsumer s g \(name)", "xclaim s g \(name) 0 \(id)",
+                "xautoclaim s g \(name) 0 \(id)", "xreadgroup group g \(name) streams s 0",
+                "xreadgroup group g \(name) streams s >", "xreadgroup group g \(name) noack streams s >")
+        }
+        func withoutTimes(_ reply: String) -> [Substring] {
+            let words = reply.split(separator: "\r\n")
+            return zip([""] + words, words).map { ($0 == "idle" || $0 == "inactive") && $1 != ":-1" ? "time" : $1 }
+        }
+        for (line, (expected, given)) in try zip(lines, zip(self.ask(theirs, lines), self.ask(ours, lines))) {
+            try #require(withoutTimes(given) == withoutTimes(expected), "seed \(DifferentialTests.seed): \(line)")
         }
     }
 

@@ -79,6 +79,24 @@ extension ClientSocket {
         #expect(try self.heard(after: "mset a 1 b 1") == self.told("a"))
     }
 
+    @Test(arguments: [
+        ("set get", false, true), ("get set", true, false), ("get set get", true, true), ("set get set", true, false),
+    ])
+    func aScriptsReadsAndWritesCountInTheirOrder(calls: String, isToldAtOnce: Bool, isToldLater: Bool) throws {
+        let script = calls.split(separator: " ").map { "redis.call('\($0)','a'\($0 == "set" ? ",1" : ""));" }.joined()
+        let replies = try self.client.say("client tracking on", "eval \(script) 0")
+        #expect(replies == "+OK _" + (isToldAtOnce ? " " + self.told("a") : ""))
+        #expect(try self.heard(after: "del a") == (isToldLater ? self.told("a") : ""))
+    }
+
+    @Test func aTransactionThatReadsStaysOutOfTheLogOnceAllNodesAreUpgraded() throws {
+        for isUpgrading in [true, false] {
+            try self.server.inspect { _, backend in backend.isUpgrading = isUpgrading }
+            #expect(try self.client.say("multi", "pttl a", "get a", "exec").hasSuffix("*2 :-2 _"))
+            #expect(try self.client.say("info kintsugi").contains("applied_index:1 "))
+        }
+    }
+
     @Test func broadcastFollowsPrefixesAndTheSelectedSpace() throws {
         _ = try self.client.say("client tracking on bcast prefix a prefix b noloop", "select 16")
         #expect(try self.heard(after: "set a 1") == "")

@@ -20,10 +20,7 @@ import Testing
             ("XREAD BLOCK 0 COUNT 1 STREAMS s 5-0", ""), ("XGROUP CREATE s g $", ""),
             ("XREADGROUP GROUP g c BLOCK 10 STREAMS s >", ""), ("XREADGROUP GROUP g c BLOCK 0 STREAMS s 0", ""),
             ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XADD s 6-1 k v"),
-            ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XGROUP DESTROY s g"), ("XGROUP CREATE s g $", ""),
-            ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "DEL s"), ("XGROUP CREATE s g $ MKSTREAM", ""),
-            ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "SET s x"), ("DEL s", ""),
-            ("XGROUP CREATE s g $ MKSTREAM", ""), ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "FLUSHALL"),
+            ("FLUSHALL", ""),
             ("XADD s 7-1 k v", ""), ("BLPOP s 0", ""), ("BLPOP nothing 0.01", ""),
             ("BLPOP a x", ""), ("BLPOP a -1", ""), ("BLMOVE nothing c LEFT LEFT 0.01", ""),
         ] {
@@ -38,6 +35,21 @@ import Testing
             }
             #expect(replies[1] == replies[0], "\(wait): \(String(decoding: replies[1], as: UTF8.self))")
         }
+    }
+
+    /// As since Redis 7.2.
+    @Test(arguments: [false, true], ["XGROUP DESTROY s g", "DEL s", "SET s x", "FLUSHALL"])
+    func consumersThatWaitGetTheErrorOfANewRead(isDeferred: Bool, change: String) throws {
+        let server = try TestServer(isDeferred: isDeferred, spaces: [16])
+        defer { try? server.stop() }
+        let (other, waiters) = (try server.connect(16), try (0..<3).map { _ in try server.connect(16) })
+        _ = try other.ask("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM")
+        let read = Array("XREADGROUP GROUP g c BLOCK 0 STREAMS s >\r\n".utf8)
+        for waiter in waiters { _ = waiter.push(read) }
+        while try !other.ask("INFO", "clients").contains("blocked_clients:3") {}
+        let error = try other.replies(to: Array("\(change)\r\n".utf8) + read, count: 2)[1]
+        #expect(error.starts(with: (change == "SET s x" ? "-WRONGTYPE" : "-NOGROUP").utf8))
+        for waiter in waiters { #expect(try waiter.replies(to: [], count: 1) == [error]) }
     }
 
     /// Each job goes to one client, the longest waiting first; none goes to one that has gone.

@@ -53,6 +53,10 @@ extension CacheMachine: StateMachine, DigestedState {
         guard query.count <= 4096, let id = CommandReader(query)?.id else { return false }
         switch id {
         case .lcs, .keys, .evalRO, .evalshaRO, .fcallRO, .trial, .definitions: return false
+        case .exec:
+            return CommandTable.commands(inTransaction: query).allSatisfy {
+                CommandReader($0)?.id != .exec && self.isQuick($0)
+            }
         default: return true
         }
     }

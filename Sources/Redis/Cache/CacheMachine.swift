@@ -55,7 +55,8 @@ package final class CacheMachine {
     var isBeforeVersion7 = false
     /// Such entries know the commands of Redis 7.0 alone.
     var isBeforeVersion8 = false
-    /// Such entries charge a script by the size of its data, and keep only the first scripts that they see.
+    /// Such entries charge a script by the size of its data, keep only the first scripts that they see, and have the
+    /// streams of Redis 7.0.
     var isBeforeVersion9 = false
     /// The read under way does not count as a use of its keys.
     private var isNoTouch = false
@@ -260,7 +261,7 @@ package final class CacheMachine {
             return true
         }
         let spec = CommandTable.spec(id)
-        guard !(self.isReading && spec.kind != .read) else {
+        guard !self.isReading || spec.kind == .read || id == .exec && self.mayRead(transaction: command) else {
             reply.error("ERR not a read")
             return true
         }
@@ -377,9 +378,10 @@ package final class CacheMachine {
     }
 
     /// Sets a key; `fill` writes the value's bytes. `keepsTrees`: the key's old value had the same trees, or gave them away.
+    /// `tellsClients`: those that wait for the key, or track it.
     func set(
         _ key: UnsafeRawBufferPointer, valueLength: Int, expiry: UInt64?, form: Record.Form = .automatic,
-        keepsTrees: Bool = false, fill: (UnsafeMutableRawBufferPointer) -> Void
+        keepsTrees: Bool = false, tellsClients: Bool = true, fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
         self.budget -= Work.key + (self.makesDraft(form, valueLength: valueLength) ? valueLength / 4 : valueLength)
         let hash = self.hash(key)
@@ -391,8 +393,10 @@ package final class CacheMachine {
             block, key: key, valueLength: valueLength, expiry: expiry, modified: self.appliedIndex,
             accessed: AccessTime(self.time), form: form)
         fill(record.mutableValue)
-        if form.treeCount > 0 { self.noteReady(key) }
-        self.noteInvalid(key, in: shard)
+        if tellsClients {
+            if form.treeCount > 0 { self.noteReady(key) }
+            self.noteInvalid(key, in: shard)
+        }
         if let slot = self.shards[shard].find(key, hash: hash) {
             let old = self.shards[shard].record(at: slot)!
             if old.form == .stream, form != .stream { self.noteVanished(key, in: shard) }

@@ -188,6 +188,7 @@ extension CommandTable {
         sub(.client, "getname", "client|getname", 2),
         sub(.client, "setname", "client|setname", 3),
         sub(.client, "setinfo", "client|setinfo", 4),
+        sub(.client, "capa", "client|capa", -3),
         sub(.client, "reply", "client|reply", 3),
         sub(.client, "no-evict", "client|no-evict", 3),
         sub(.client, "no-touch", "client|no-touch", 3),

@@ -4,6 +4,7 @@ import NIOCore
 import NodeCore
 import Platform
 import Replication
+import Sharding
 
 /// What each request does. Texts as in Redis.
 extension RedisConnection {
@@ -32,7 +33,7 @@ extension RedisConnection {
         case .sentinel: return self.runAsSentinel(arguments)
         case .cluster: if self.interceptForCluster(arguments) { return }
         }
-        guard let spec else { return self.unknown(arguments) }
+        guard let spec else { return self.runUnlisted(arguments) }
         var fullName = spec.name
         var isAccepted = spec.accepts(argumentCount: arguments.count - 1)
         if arguments.count > 1, CommandTable.hasSubcommands(spec.id) {
@@ -446,11 +447,15 @@ extension RedisConnection {
         let isNamed = discovery.sentinel != nil && discovery.sentinelMaster()?.node.rawValue == node.node
         let mayBeNamed = self.port == .cluster || discovery.sentinel?.master == .sticky || isNamed
         let isServing = backend.hasServed && !self.server.outage.affects(self.space)
-        if !node.isLeader, discovery.role == .master || mayBeNamed && isServing {
-            node.isLeader = true
-            node.peers = []
-        }
+        if discovery.role == .master || mayBeNamed && isServing { node.isLeader = true }
+        if node.isLeader, let replicas = self.replicas { node.peers.removeAll { !replicas.contains(NodeID($0.node)) } }
         return node
+    }
+
+    /// Of the selected cache, or of its shard with the fewest. Clients WAIT for as many as a master lists.
+    private var replicas: [NodeID]? {
+        (self.shards ?? ShardMap(unsharded: self.space)).shards
+            .compactMap { self.server.discovery.source?.topology(of: $0.group).replicas }.min { $0.count < $1.count }
     }
 
     private func role() {

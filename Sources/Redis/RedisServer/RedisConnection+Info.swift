@@ -25,6 +25,8 @@ extension RedisConnection {
                 "connected_clients:\(self.server.connections.count)", "maxclients:\(self.server.options.maxClients)",
                 "blocked_clients:\(self.server.waitingCount)",
                 "tracking_clients:\(self.server.connections.values.count { $0.tracking != nil })",
+                "total_blocking_keys:\(self.server.countAwaitedKeys { _ in true })",
+                "total_blocking_keys_on_nokey:\(self.server.countAwaitedKeys { $0.isOfGroup })",
             ])
         section("Memory", self.memoryLines(node))
         // Each write is on the disks of a majority before it is acknowledged: nothing waits for a save.

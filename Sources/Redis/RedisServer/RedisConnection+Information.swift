@@ -17,6 +17,8 @@ extension RedisConnection {
             self.name = name
             self.answer { $0.ok() }
         case "setinfo": self.setInfo(arguments)
+        // The only capability is to follow redirects from a replica, and every node takes writes.
+        case "capa": self.answer { $0.ok() }
         case "info": self.answer { $0.verbatim(Array((self.description + "\n").utf8)) }
         case "list": self.clientList(arguments)
         case "kill": self.clientKill(arguments)

@@ -178,7 +178,7 @@ extension RedisConnection {
         self.submit(spec, arguments, purpose: .watch)
     }
 
-    /// EXEC as one write; see `Transactions.swift` of the cache.
+    /// EXEC as one request; see `Transactions.swift` of the cache.
     func execute(_ transaction: Transaction) {
         var operations: [[UInt8]] = []
         for case .operation(let operation) in transaction.commands { operations.append(operation) }
@@ -201,11 +201,13 @@ extension RedisConnection {
         }
         for operation in operations { operation.withUnsafeBytes { CommandCoding.append($0, into: &command) } }
         self.watched.removeAll()
+        let isRead =
+            command.withUnsafeBytes(CommandTable.onlyReads) && self.server.backend?.supports(.readTransactions) == true
         if operations.count < transaction.commands.count {
             self.mixed = transaction.commands
-            self.submit(.write, command, .mixedTransaction)
+            self.submit(isRead ? .read : .write, command, .mixedTransaction)
         } else {
-            self.submit(.write, command, .command)
+            self.submit(isRead ? .read : .write, command, .command)
         }
     }
 

@@ -10,10 +10,16 @@ import Sharding
 extension RedisFrontEnd: ShardRouterDelegate {
     /// A map stays until its cache is dropped, because the catalog is empty while it is read anew.
     func followShards() {
-        for parts in self.node.shardedCaches where self.maps[parts[0].group.id] == nil {
+        let caches = self.node.shardedCaches
+        for parts in caches where self.maps[parts[0].group.id] == nil {
             let map = ShardMap(parts: parts)
             for shard in map.shards { self.maps[shard.group] = map }
         }
+        guard self.discoveryPorts.contains(.cluster) else { return }
+        let heirs = self.cacheNames.observe(
+            groups: self.node.spaces, names: self.node.directory.names(of: .cache),
+            sharded: caches.map { ($0[0].name, $0[0].group.id) })
+        heirs.flatMap(self.groups).forEach(self.server.discovery.cover)
     }
 
     func shards(of space: GroupID) -> ShardMap? { self.maps[space] }
@@ -28,19 +34,19 @@ extension RedisFrontEnd: ShardRouterDelegate {
         try self.node.submit(kind, command: command, from: client, to: shard, mayWait: mayWait)
     }
 
-    /// Cluster clients ask every master, and add up the replies.
+    /// Cluster clients ask every master of their map, and add up the replies.
     func listedShards(of map: ShardMap, for client: ClientID) -> [Int] {
-        guard self.server.connections[client]?.port == .cluster else { return Array(map.shards.indices) }
+        guard let connection = self.server.connections[client], connection.port == .cluster else {
+            return Array(map.shards.indices)
+        }
+        let (discovery, groups) = (self.server.discovery, map.shards.map(\.group))
         let me = NodeID(self.context.configuration.node)
-        return map.shards.indices.filter { self.server.discovery.choice(for: map.shards[$0].group).master ?? me == me }
-    }
-
-    func scannedShards(of map: ShardMap, for client: ClientID) -> [Int] {
-        let listed = self.listedShards(of: map, for: client)
-        guard self.server.connections[client]?.port == .cluster else { return listed }
-        let discovery = self.server.discovery
-        discovery.observeLeaders(of: map.shards.map(\.group))
-        return map.shards.indices.filter { listed.contains($0) || discovery.coverage.covers(map.shards[$0].group) }
+        discovery.observeLeaders(of: groups)
+        let listed = groups.indices.filter {
+            discovery.coverage.covers(groups[$0]) || discovery.choice(for: groups[$0]).master ?? me == me
+        }
+        connection.redirection.listedShards.formUnion(listed.map { groups[$0] })
+        return listed
     }
 
     // MARK: Functions and settings

@@ -17,12 +17,13 @@ final class RedisFrontEnd {
     let server: RedisServer
     let name: String
     let clusterID: String
-    private let discoveryPorts: [RedisPort]
+    let discoveryPorts: [RedisPort]
     lazy var router = ShardRouter(delegate: self)
     /// Of the sharded caches, by the group of each shard.
     var maps: [GroupID: ShardMap] = [:]
     /// Sharded caches whose functions and settings this node is copying.
     var catchingUp: Set<GroupID> = []
+    var cacheNames = CacheNames()
     var freshness = FreshnessWatch()
     /// Exports under way, each on a thread of its own.
     var copies: [UInt64: JoinableThread] = [:]
@@ -54,6 +55,7 @@ final class RedisFrontEnd {
         self.server.discovery.source = self
         self.server.discovery.sentinel = service.sentinel
         self.server.discovery.role = service.role
+        self.server.discovery.coverage.mapAge = service.mapAge
     }
 
     func cache(of space: GroupID) -> CacheMachine? { self.node.machine(of: space) as? CacheMachine }

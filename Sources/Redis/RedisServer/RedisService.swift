@@ -11,6 +11,8 @@ package struct RedisService: Service {
     /// Goes with a Sentinel port.
     package var sentinel: SentinelOptions?
     package var role = RedisRole.auto
+    /// How old a Cluster client's map can be. Nil for no limit.
+    package var mapAge: Nanoseconds?
     let maxClients: Int
 
     package init(address: (host: String, port: Int), maxClients: Int) {

@@ -11,11 +11,31 @@ import NodeCore
 /// comes. Were the client only now noted as waiting, the element would lie there: so it is noted before the pop is asked, and
 /// what comes in between is remembered (`isAskedAgain`).
 struct WaitingClients {
+    /// The clients that compete for a key's elements. The first asks, and what it leaves wakes the next.
+    enum Queue: Hashable {
+        case pops
+        case group([UInt8])
+        /// XREAD takes nothing away.
+        case reader(ConnectionID)
+
+        init(of command: UnsafeRawBufferPointer, from connection: ConnectionID) {
+            let reader = CommandReader(command)
+            switch reader?.id {
+            case .xread: self = .reader(connection)
+            case .xreadgroup:
+                let name = reader?.remainingArguments.drop { !spells($0, "group") }.dropFirst().first
+                self = .group(name.map { Array($0) } ?? [])
+            default: self = .pops
+            }
+        }
+    }
+
     struct Waiting {
         var connection: ConnectionID
         var kind: RequestKind
         var command: [UInt8]
         var keys: [DatabaseKey]
+        var queue: Queue
         /// Nil: for ever.
         var deadline: NIODeadline?
         /// The command is on its way.
@@ -39,9 +59,6 @@ struct WaitingClients {
         case timeout
         /// CLIENT UNBLOCK with ERROR.
         case unblocked
-        /// The stream that it read with a group.
-        case streamGone
-        case groupGone
         case spaceDropped
         /// The node cannot serve the space.
         case cutOff
@@ -52,8 +69,6 @@ struct WaitingClients {
             case .timeout: "*-1\r\n"
             case .cutOff: "-NOQUORUM nothing was written: this node is cut off from the other nodes\r\n"
             case .unblocked: "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
-            case .streamGone: "-UNBLOCKED the stream key no longer exists\r\n"
-            case .groupGone: "-NOGROUP the consumer group this client was blocked on no longer exists\r\n"
             case .spaceDropped: "-UNBLOCKED the space that this connection selected is dropped: SELECT another\r\n"
             }
         }
@@ -95,10 +110,10 @@ struct WaitingClients {
     mutating func replied(_ id: ConnectionID, _ reply: UnsafeRawBufferPointer, now: NIODeadline) -> Next {
         guard let at = self.clients.firstIndex(where: { $0.connection == id }) else { return .answered }
         let isNothing = reply.elementsEqual("*-1\r\n".utf8) || reply.elementsEqual("_\r\n".utf8)
-        if self.clients[at].hasWaited, reply.starts(with: Array("-NOGROUP".utf8)) { return .isOver(.groupGone) }
         // While it waited the key became one of another kind: there may be a right one later.
         let isOther =
-            self.clients[at].hasWaited && !self.clients[at].moves && reply.starts(with: Array("-WRONGTYPE".utf8))
+            self.clients[at].hasWaited && !self.clients[at].moves && !self.clients[at].isOfGroup
+            && reply.starts(with: Array("-WRONGTYPE".utf8))
         guard isNothing || isOther else { return .answered }
         self.clients[at].hasWaited = true
         if let end = self.clients[at].end { return .isOver(end) }
@@ -109,18 +124,26 @@ struct WaitingClients {
         return asks ? .asks(self.clients[at]) : .waits
     }
 
-    /// The key has elements: who is to ask. Where all are asking already, the first of them will do so once more.
-    mutating func wake(_ key: DatabaseKey) -> Waiting? {
-        var asking: Int?
+    /// The key has changed: who is to ask, one of each queue. Where all of a queue are asking already, the first of them
+    /// will do so once more.
+    mutating func wake(_ key: DatabaseKey) -> [Waiting] {
+        var woken: [Waiting] = []
+        var served: Set<Queue> = []
+        var asking: [Queue: Int] = [:]
         for at in self.clients.indices where self.clients[at].keys.contains(key) {
+            let queue = self.clients[at].queue
+            guard !served.contains(queue) else { continue }
             if !self.clients[at].isAsked {
                 self.clients[at].isAsked = true
-                return self.clients[at]
+                woken.append(self.clients[at])
+                served.insert(queue)
+                asking[queue] = nil
+            } else if asking[queue] == nil, !self.clients[at].isAskedAgain {
+                asking[queue] = at
             }
-            if asking == nil, !self.clients[at].isAskedAgain { asking = at }
         }
-        if let asking { self.clients[asking].isAskedAgain = true }
-        return nil
+        for at in asking.values { self.clients[at].isAskedAgain = true }
+        return woken
     }
 
     /// Ends a client's wait: true where that is at once, and false where it gets what its command on the way brings, or
@@ -146,6 +169,7 @@ extension RedisServer {
         clients.waiting.append(
             WaitingClients.Waiting(
                 connection: connection.id, kind: kind, command: command, keys: keys,
+                queue: command.withUnsafeBytes { WaitingClients.Queue(of: $0, from: connection.id) },
                 deadline: seconds == 0 ? nil : .now() + limit))
         self.tellAwaited(clients)
         return true
@@ -180,7 +204,7 @@ extension RedisServer {
     }
 
     func wake(_ key: DatabaseKey, _ clients: SpaceClients) {
-        if let waiting = clients.waiting.wake(key) { self.ask(waiting) }
+        clients.waiting.wake(key).forEach(self.ask)
     }
 
     /// The client has its reply, or is gone. Who waits behind it may have to take its place: for elements that came while it
@@ -212,10 +236,15 @@ extension RedisServer {
         return true
     }
 
-    /// A stream went, or is a value of another kind now.
+    /// A stream went, or is a value of another kind now. Those who read it with a group ask again, and get the error.
     func streamVanished(_ key: DatabaseKey, _ clients: SpaceClients) {
-        for waiting in clients.waiting.clients where waiting.keys.contains(key) && waiting.isOfGroup {
-            _ = self.unblock(waiting.connection, .streamGone)
+        if clients.waiting.clients.contains(where: { $0.keys.contains(key) && $0.isOfGroup }) {
+            self.wake(key, clients)
         }
+    }
+
+    /// For INFO: the keys that such clients wait for.
+    func countAwaitedKeys(of isCounted: (WaitingClients.Waiting) -> Bool) -> Int {
+        self.spaces.values.reduce(0) { $0 + Set($1.waiting.clients.filter(isCounted).flatMap(\.keys)).count }
     }
 }

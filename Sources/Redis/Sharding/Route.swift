@@ -12,10 +12,8 @@ enum Route {
     case one(shard: Int)
     case divided([Part], ReplyMerge)
 
-    /// - Parameters:
-    ///   - listed: the shards that KEYS, DBSIZE and RANDOMKEY cover, in ascending order.
-    ///   - scanned: the same for SCAN.
-    init(_ command: UnsafeRawBufferPointer, by map: ShardMap, listed: () -> [Int], scanned: () -> [Int]) {
+    /// - Parameter listed: the shards that SCAN, KEYS, DBSIZE and RANDOMKEY cover, in ascending order.
+    init(_ command: UnsafeRawBufferPointer, by map: ShardMap, listed: () -> [Int]) {
         let use = SlotUse(of: command)
         guard use.isCrossing, let reader = CommandReader(command), let id = reader.id else {
             self = .one(shard: map.position(of: use.slots?.lowerBound ?? 0))
@@ -31,7 +29,7 @@ enum Route {
         switch id {
         case .mget, .mset, .del, .unlink, .exists, .touch:
             self = Self.byKey(id, arguments, map, isNoTouch: reader.isNoTouch)
-        case .scan: self = Self.scan(arguments, map, listed: scanned())
+        case .scan: self = Self.scan(arguments, map, listed: listed())
         case .keys: self = each(listed(), .concatenation)
         case .dbsize: self = each(listed(), .sum)
         case .randomkey: self = each(listed(), .anyKey)

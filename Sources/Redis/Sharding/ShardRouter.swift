@@ -13,17 +13,8 @@ package protocol ShardRouterDelegate: AnyObject {
     /// The positions of the shards whose keys the client is shown when it asks for all.
     func listedShards(of map: ShardMap, for client: ClientID) -> [Int]
 
-    /// Those that its SCAN covers. A shard that has been among them stays, or a scan that has begun would miss keys.
-    func scannedShards(of map: ShardMap, for client: ClientID) -> [Int]
-
     /// As the core would answer for a space without shards. It may submit the client's next requests.
     func answer(_ client: ClientID, _ outcome: Reply.Outcome, _ bytes: UnsafeRawBufferPointer)
-}
-
-extension ShardRouterDelegate {
-    package func scannedShards(of map: ShardMap, for client: ClientID) -> [Int] {
-        self.listedShards(of: map, for: client)
-    }
 }
 
 /// Lets a client use a sharded cache like one group: replies come in the order of its requests, and effects keep that order
@@ -100,9 +91,7 @@ package final class ShardRouter {
         let route =
             kind == .wait
             ? Self.routeOfWait(in: map, pipeline)
-            : Route(
-                command, by: map, listed: { self.delegate.listedShards(of: map, for: client) },
-                scanned: { self.delegate.scannedShards(of: map, for: client) })
+            : Route(command, by: map) { self.delegate.listedShards(of: map, for: client) }
         switch route {
         case .one(let shard):
             if let refusal = send(command, to: shard) { throw refusal }

@@ -1,6 +1,6 @@
 import Replication
 
-/// Consumer groups. Texts and corner cases as in Redis 7.0.15.
+/// Consumer groups. Texts and corner cases as in Redis 7.4.
 extension CacheMachine {
     /// Redis puts names into its errors up to their first zero byte.
     static func error(_ parts: [[UInt8]]) -> CommandError {
@@ -20,6 +20,32 @@ extension CacheMachine {
             let group = stream.group(self.arguments[1])
         else { return nil }
         return (stream, group)
+    }
+
+    private func activity(isActive: Bool) -> Consumer.Activity {
+        self.isBeforeVersion9 ? .unrecorded : isActive ? .at(Int64(clamping: self.nowMilliseconds)) : .unchanged
+    }
+
+    /// A consumer reads or claims. It is created if it is new.
+    @discardableResult
+    func see(
+        _ name: UnsafeRawBufferPointer, of group: ConsumerGroup, in stream: inout Aggregate, key: Int, isActive: Bool
+    ) -> Consumer {
+        let (consumer, isNew) = stream.consumer(
+            name, of: group, now: self.nowMilliseconds, self.activity(isActive: isActive), self.nodes)
+        if isNew { self.note(.stream, "xgroup-createconsumer", self.arguments[key]) }
+        return consumer
+    }
+
+    /// A consumer has got nothing from the stream. No client is told: one that waits would wake itself for ever.
+    func noteEmptyPoll(by name: UnsafeRawBufferPointer, of groupName: UnsafeRawBufferPointer, key: Int) {
+        guard !self.isBeforeVersion9, var stream = try? self.aggregate(self.arguments[key], .stream),
+            let group = stream.group(groupName)
+        else { return }
+        self.see(name, of: group, in: &stream, key: key, isActive: false)
+        self.set(
+            self.arguments[key], valueLength: stream.recordBytes, expiry: stream.expiry, form: .stream,
+            keepsTrees: true, tellsClients: false, fill: stream.write)
     }
 
     // MARK: XGROUP
@@ -93,7 +119,8 @@ extension CacheMachine {
             guard self.arguments.count == 4, var group else { throw unknown }
             if self.isWord(at: 0, "createconsumer") {
                 guard stream.consumer(self.arguments[3], of: group) == nil else { return reply.integer(0) }
-                _ = stream.consumer(self.arguments[3], of: group, now: self.nowMilliseconds, self.nodes)
+                _ = stream.consumer(
+                    self.arguments[3], of: group, now: self.nowMilliseconds, self.activity(isActive: false), self.nodes)
                 reply.integer(1)
             } else if self.isWord(at: 0, "delconsumer") {
                 guard let consumer = stream.consumer(self.arguments[3], of: group) else { return reply.integer(0) }
@@ -150,6 +177,7 @@ extension CacheMachine {
         let options = try self.readOptions(isGroup: true)
         let (name, consumer) = options.group!
         var found: [(key: Int, ids: [StreamID], isNew: Bool)] = []
+        var empty: [Int] = []
         var parts = ReplyBuffer()
         for key in options.keys {
             let word = self.arguments[key + options.keys.count]
@@ -174,9 +202,10 @@ extension CacheMachine {
             guard !isTwice else { continue }
             let ids = self.deliver(
                 stream, group, to: consumer, after: after, isNew: isNew, options.count, &parts, key: key)
-            if !isNew || !ids.isEmpty { found.append((key, ids, isNew)) }
+            if !isNew || !ids.isEmpty { found.append((key, ids, isNew)) } else { empty.append(key) }
             try self.mustKeep(parts, count: 2)
         }
+        for key in empty { self.noteEmptyPoll(by: consumer, of: name, key: key) }
         guard !found.isEmpty else { return reply.nullArray() }
         reply.entries(found.count)
         reply.bytes += parts.bytes
@@ -236,8 +265,7 @@ extension CacheMachine {
         var stream = self.aggregate(record)
         guard var group = stream.group(name) else { return }
         let now = self.nowMilliseconds
-        let (consumer, isNewConsumer) = stream.consumer(consumerName, of: group, now: now, self.nodes)
-        if isNewConsumer { self.note(.stream, "xgroup-createconsumer", self.arguments[key]) }
+        let consumer = self.see(consumerName, of: group, in: &stream, key: key, isActive: isNew && !isAcknowledged)
         let head = stream.head
         for id in ids {
             self.budget -= 2 * Work.key

@@ -253,6 +253,10 @@ extension CacheMachine {
             guard at + 1 < self.arguments.count else { throw .syntax }
             if self.isWord(at: at, "rank") {
                 rank = try self.number(at: at + 1)
+                guard rank != .min || self.isBeforeVersion9 else {
+                    throw CommandError(
+                        "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807")
+                }
                 guard rank != 0 else {
                     throw CommandError(
                         "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"

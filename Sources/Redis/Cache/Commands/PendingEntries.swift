@@ -150,8 +150,7 @@ extension CacheMachine {
         _ stream: inout Aggregate, _ group: inout ConsumerGroup, _ reply: inout ReplyBuffer
     ) {
         if options.onlyIDs { reply.bulk(id.text) } else { self.write(stream, at: position, to: &reply) }
-        let (consumer, isNew) = stream.consumer(name, of: group, now: self.nowMilliseconds, self.nodes)
-        if isNew { self.note(.stream, "xgroup-createconsumer", self.arguments[0]) }
+        let consumer = self.see(name, of: group, in: &stream, key: 0, isActive: true)
         let before = old?.deliveries ?? 0
         let deliveries = options.deliveries ?? (options.onlyIDs ? before : before &+ 1)
         let new = PendingEntry(consumer: consumer.number, time: options.time, deliveries: deliveries)
@@ -204,6 +203,7 @@ extension CacheMachine {
         reply.bytes += entries.bytes
         stream.set(group, named: self.arguments[1], self.nodes)
         self.store(stream, at: self.arguments[0])
+        if number == 0 { self.noteEmptyPoll(by: self.arguments[2], of: self.arguments[1], key: 0) }
     }
 
     func xautoclaim(_ reply: inout ReplyBuffer) throws(CommandError) {
@@ -268,5 +268,6 @@ extension CacheMachine {
             stream.set(group, named: self.arguments[1], self.nodes)
             self.store(stream, at: self.arguments[0])
         }
+        if number == 0 { self.noteEmptyPoll(by: self.arguments[2], of: self.arguments[1], key: 0) }
     }
 }

@@ -1,6 +1,6 @@
 import Replication
 
-/// XINFO. Texts and corner cases as in Redis 7.0.15; the numbers of its radix tree are those of a fresh stream.
+/// XINFO. Texts and corner cases as in Redis 7.4; the numbers of its radix tree are those of a fresh stream.
 extension CacheMachine {
     func xinfo(_ reply: inout ReplyBuffer) throws(CommandError) {
         if self.isWord(at: 0, "help") { return reply.lines(Self.streamHelp) }
@@ -36,13 +36,17 @@ extension CacheMachine {
         reply.array(consumers.count)
         stream.second.walk(consumers) { element, _ in
             let consumer = Aggregate.consumer(element.value)
-            reply.map(3)
+            reply.map(self.isBeforeVersion9 ? 3 : 4)
             reply.bulk("name")
             reply.bulk(UnsafeRawBufferPointer(rebasing: element.key.dropFirst(5)))
             reply.bulk("pending")
             reply.integer(Int64(clamping: consumer.pending))
             reply.bulk("idle")
             reply.integer(max(0, now - Int64(clamping: consumer.seen)))
+            if !self.isBeforeVersion9 {
+                reply.bulk("inactive")
+                reply.integer(consumer.activeTime < 0 ? Consumer.never : max(0, now - consumer.activeTime))
+            }
             return true
         }
     }
@@ -149,11 +153,15 @@ extension CacheMachine {
         reply.array(consumers.count)
         stream.second.walk(consumers) { element, _ in
             let consumer = Aggregate.consumer(element.value)
-            reply.map(4)
+            reply.map(self.isBeforeVersion9 ? 4 : 5)
             reply.bulk("name")
             reply.bulk(UnsafeRawBufferPointer(rebasing: element.key.dropFirst(5)))
             reply.bulk("seen-time")
             reply.integer(Int64(clamping: consumer.seen))
+            if !self.isBeforeVersion9 {
+                reply.bulk("active-time")
+                reply.integer(consumer.activeTime)
+            }
             reply.bulk("pel-count")
             reply.integer(Int64(clamping: consumer.pending))
             reply.bulk("pending")

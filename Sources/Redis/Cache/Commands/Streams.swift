@@ -283,6 +283,9 @@ extension CacheMachine {
             at += 2
         }
         guard var stream = try self.aggregate(self.arguments[0], .stream) else { throw .noSuchKey }
+        guard self.isBeforeVersion9 || id >= stream.head.highestDeleted else {
+            throw CommandError("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
+        }
         if stream.count > 0 {
             guard id >= stream.id(at: stream.count - 1) else {
                 throw CommandError("ERR The ID specified in XSETID is smaller than the target stream top item")
@@ -362,8 +365,11 @@ extension CacheMachine {
                 options.count = count <= 0 ? .max : Int(count)
             } else if self.isWord(at: at, "streams"), left > 0 {
                 guard left % 2 == 0 else {
-                    throw CommandError(
-                        "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.")
+                    let (name, id) =
+                        self.isBeforeVersion9 ? ("XREAD", "$") : isGroup ? ("'xreadgroup'", ">") : ("'xread'", "$")
+                    let text =
+                        "ERR Unbalanced \(name) list of streams: for each stream key an ID or '\(id)' must be specified."
+                    throw CommandError(Array(text.utf8))
                 }
                 options.keys = at + 1..<at + 1 + left / 2
                 break loop

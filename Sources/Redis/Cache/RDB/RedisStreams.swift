@@ -146,6 +146,7 @@ struct RedisStreamTail {
     struct Consumer {
         var name: [UInt8]
         var seen: UInt64
+        var active: Int64
         var pending: [(id: StreamID, time: UInt64, deliveries: UInt64)] = []
     }
 }
@@ -215,10 +216,11 @@ extension RedisDump.Reader {
         }
         guard let consumers = self.length() else { return nil }
         for _ in 0..<consumers {
-            guard let name = self.string(), let seen = self.word(), kind != .newestStream || self.word() != nil,
+            guard let name = self.string(), let seen = self.word(),
+                let active = kind == .newestStream ? self.word() : seen,
                 let own = self.length()
             else { return nil }
-            var consumer = RedisStreamTail.Consumer(name: name, seen: seen)
+            var consumer = RedisStreamTail.Consumer(name: name, seen: seen, active: Int64(bitPattern: active))
             for _ in 0..<own {
                 guard let id = self.rawID(), let (time, deliveries) = pending.removeValue(forKey: id) else {
                     return nil
@@ -319,8 +321,9 @@ extension CacheMachine {
         head.nextNumber &+= 1
         stream.setHead(head, self.nodes)
         for consumer in said.consumers {
+            let activity: Consumer.Activity = self.isBeforeVersion9 ? .unrecorded : .at(consumer.active)
             let number = consumer.name.withUnsafeBytes {
-                stream.consumer($0, of: group, now: consumer.seen, self.nodes).0.number
+                stream.consumer($0, of: group, now: consumer.seen, activity, self.nodes).0.number
             }
             for (id, time, deliveries) in consumer.pending {
                 let entry = PendingEntry(consumer: number, time: time, deliveries: deliveries)

@@ -12,8 +12,21 @@ struct ConsumerGroup {
 
 struct Consumer {
     var number: UInt32
+    /// When it last tried to read or claim. Before version 9, when it last succeeded.
     var seen: UInt64
     var pending: UInt64 = 0
+    /// When an entry last became pending for it, or `never`. Nil until a command of version 9 has seen it.
+    var active: Int64?
+
+    static let never: Int64 = -1
+
+    var activeTime: Int64 { self.active ?? Int64(clamping: self.seen) }
+
+    /// What a command records in `active`.
+    enum Activity {
+        case unrecorded, unchanged
+        case at(Int64)
+    }
 }
 
 /// An entry that was given to a consumer, who has not acknowledged it.
@@ -56,6 +69,7 @@ extension Aggregate {
         var reader = StreamReader(value)
         var consumer = Consumer(number: reader.number(UInt32.self), seen: reader.number(UInt64.self))
         consumer.pending = reader.number(UInt64.self)
+        if !reader.isAtEnd { consumer.active = reader.number(Int64.self) }
         return consumer
     }
 
@@ -66,12 +80,14 @@ extension Aggregate {
         value.put(consumer.number)
         value.put(consumer.seen)
         value.put(consumer.pending)
+        if let active = consumer.active { value.put(active) }
         self.second.set(StreamKey.consumer(group.number, name), value.bytes, nodes)
     }
 
     /// The consumer of this name, seen now; a new one where there is none.
     mutating func consumer(
-        _ name: UnsafeRawBufferPointer, of group: ConsumerGroup, now: UInt64, _ nodes: TreeNodes
+        _ name: UnsafeRawBufferPointer, of group: ConsumerGroup, now: UInt64, _ activity: Consumer.Activity,
+        _ nodes: TreeNodes
     ) -> (Consumer, isNew: Bool) {
         let old = self.consumer(name, of: group)
         var consumer = old ?? Consumer(number: 0, seen: now)
@@ -81,6 +97,11 @@ extension Aggregate {
             head.nextNumber &+= 1
             self.setHead(head, nodes)
             self.second.set(StreamKey.name(group.number, consumer.number), Array(name), nodes)
+        }
+        switch activity {
+        case .unrecorded: break
+        case .unchanged: consumer.active = old?.activeTime ?? Consumer.never
+        case .at(let time): consumer.active = time
         }
         consumer.seen = now
         self.set(consumer, named: name, of: group, nodes)

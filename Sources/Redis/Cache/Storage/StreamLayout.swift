@@ -127,7 +127,7 @@ struct StreamHead {
 /// |---|---|
 /// | nothing | the head |
 /// | 1, group's name | its number, last delivered ID, entries read, pending |
-/// | 2, group's number, consumer's name | its number, when it was seen, pending |
+/// | 2, group's number, consumer's name | its number, when it was seen, pending; from version 9, when it was active |
 /// | 3, group's number, consumer's number | its name |
 /// | 4, group's number, ID | of a pending entry: the consumer's number, when it was delivered, how often |
 /// | 5, group's number, consumer's number, ID | nothing: the consumer's own pending entries |

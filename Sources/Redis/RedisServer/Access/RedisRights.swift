@@ -34,7 +34,7 @@ private enum CommandRequirement {
     private static let subcommandsForAll: Set = [
         "client|id", "client|info", "client|getname", "client|setname", "client|setinfo", "client|reply", "client|help",
         "client|tracking", "client|trackinginfo", "client|caching", "client|getredir", "client|no-touch",
-        "config|get", "config|help", "acl|whoami", "acl|cat", "acl|help",
+        "client|capa", "config|get", "config|help", "acl|whoami", "acl|cat", "acl|help",
     ]
     private static let readingSubcommands: Set = ["script|exists", "function|list", "function|dump"]
 

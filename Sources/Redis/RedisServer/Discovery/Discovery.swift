@@ -127,10 +127,13 @@ final class Discovery {
     /// At each tick, also while no client asks: the other nodes name this one all the same.
     func observeLeaders(of shards: some Sequence<GroupID>) {
         guard let source = self.source else { return }
-        for shard in shards where !self.coverage.covers(shard) {
-            self.coverage.observe(shard, source.topology(of: shard))
+        for shard in shards where self.coverage.isOpen(shard) {
+            self.coverage.observe(shard, source.topology(of: shard), now: Self.now)
         }
     }
+
+    /// A client's map may name this node for the shard, whoever leads it.
+    func cover(_ shard: GroupID) { self.coverage.cover(shard, now: Self.now) }
 
     /// By the leader, on which the nodes agree sooner than on the master. In doubt, an event is told twice.
     func announcesEvents(of shard: GroupID) -> Bool {

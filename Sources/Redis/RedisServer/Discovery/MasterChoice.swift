@@ -20,6 +20,13 @@ package enum RedisRole: String, CaseIterable, Sendable {
 extension Topology {
     var availableLeader: NodeID? { self[self.leader]?.isAvailable == true ? self.leader : nil }
 
+    /// The available copies but one, which stands for the master: this node's, or else the leader's.
+    var replicas: [NodeID] {
+        let copies = self.nodes.filter { $0.hasCopy && $0.isAvailable }.map(\.id)
+        let master = copies.first { $0 == self.me } ?? copies.first { $0 == self.leader } ?? copies.first
+        return copies.filter { $0 != master }
+    }
+
     /// Whether clients that are on the node may stay there, although it does not lead.
     fileprivate func mayKeep(_ node: NodeID) -> Bool { self[node].map { $0.isAvailable && !$0.isDrained } ?? false }
 }

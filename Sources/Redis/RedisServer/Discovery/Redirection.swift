@@ -1,3 +1,5 @@
+import Replication
+
 /// Decides which of a Cluster connection's requests with keys may be sent to another node. Pure.
 ///
 /// It is asked before a request is submitted or queued, and never afterwards. So `MOVED` means that nothing was written.
@@ -12,6 +14,9 @@ struct Redirection {
 
     /// Set by `READONLY`.
     var readsAnywhere = false
+    /// Tools use the keys that a master has listed on the same connection, and follow no redirect there.
+    var hasAskedForKeys = false
+    var listedShards: Set<GroupID> = []
     private var hasServedLast = false
 
     /// - Parameter refusal: why the client should go elsewhere, if it should.

@@ -11,7 +11,7 @@ extension RedisConnection {
     /// - Returns: false if the request is to run as on the plain port, which also refuses what is malformed.
     func interceptForCluster(_ arguments: RedisArguments) -> Bool {
         guard self.version == 3 || self.subscriptions.isEmpty else { return false }
-        guard let spec = CommandTable.spec(named: arguments[0]) else { return self.setReadMode(arguments) }
+        guard let spec = CommandTable.spec(named: arguments[0]) else { return false }
         guard spec.accepts(argumentCount: arguments.count - 1) else { return false }
         if spec.id == .auth || spec.id == .hello { return self.awaitSpace(spec, arguments) }
         guard self.isAuthenticated else { return false }
@@ -20,6 +20,7 @@ extension RedisConnection {
                 "ERR \("\(spec.name)".uppercased()) is not allowed in cluster mode: the user name selects the space")
             return true
         }
+        if spec.id == .scan || spec.id == .keys || spec.id == .randomkey { self.redirection.hasAskedForKeys = true }
         guard let key = Self.firstKey(of: spec, arguments), let refusal = self.refusal(spec, key: key) else {
             return false
         }
@@ -35,6 +36,7 @@ extension RedisConnection {
             isRead: spec.kind == .read && spec.id != .watch,
             isSilent: self.replyMode == .off || self.replyMode == .skip,
             continuesWork: !self.owed.isEmpty || !self.watched.isEmpty || self.transaction?.commands.isEmpty == false)
+        let before = self.redirection
         return self.redirection.decide(request) { () -> String? in
             guard !self.server.outage.affects(self.space) else {
                 // So that `turnClientsAway` closes the connection.
@@ -42,6 +44,7 @@ extension RedisConnection {
                 return Self.clusterDown
             }
             let group = self.shards.map { $0.shards[$0.position(of: HashSlot.of(key))].group } ?? self.space
+            if before.hasAskedForKeys, self.shards == nil || before.listedShards.contains(group) { return nil }
             let master = self.server.discovery.redirect(for: group, now: self.lastCommandAt)
             return master.map { "MOVED \(HashSlot.of(key)) \($0.host):\($0.port)" }
         }
@@ -57,22 +60,6 @@ extension RedisConnection {
             place = spec.keyCount + 1
         }
         return (1..<arguments.count).contains(place) ? arguments[place] : nil
-    }
-
-    private func setReadMode(_ arguments: RedisArguments) -> Bool {
-        let names: [StaticString] = ["readonly", "readwrite", "asking"]
-        guard let name = names.first(where: { arguments.isWord(0, $0) }) else { return false }
-        if arguments.count > 1 {
-            self.failArity("\(name)")
-        } else if !self.isAuthenticated {
-            self.fail("NOAUTH Authentication required.")
-        } else if self.transaction != nil {
-            self.fail("ERR '\(name)' is not supported within a transaction")
-        } else {
-            if !arguments.isWord(0, "asking") { self.redirection.readsAnywhere = arguments.isWord(0, "readonly") }
-            self.answer { $0.ok() }
-        }
-        return true
     }
 
     // MARK: The user name selects the space
@@ -128,7 +115,7 @@ extension RedisConnection {
                 let master = discovery.endpoint(of: discovery.choice(for: shard.group).master, .cluster),
                 master.node != topology.me || self.server.backend?.hasServed == true
             else { return nil }
-            if master.node == topology.me, self.shards != nil { discovery.coverage.cover(shard.group) }
+            if master.node == topology.me, self.shards != nil { discovery.cover(shard.group) }
             shards.append(SlotMap.Shard(slots: shard.slots, master: master, topology: topology))
         }
         return SlotMap(shards) { discovery.endpoint(of: $0, .cluster) }

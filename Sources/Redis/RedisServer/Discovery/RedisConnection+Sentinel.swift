@@ -25,8 +25,11 @@ extension RedisConnection {
         case .ping, .hello, .auth, .quit: self.local(spec, arguments)
         case .client:
             guard let subcommand = CommandTable.subcommand(of: .client, named: arguments[1]),
-                ["id", "getname", "setname", "setinfo"].contains("\(subcommand.name)")
-            else { return self.fail("ERR the Sentinel port has only CLIENT ID, GETNAME, SETNAME and SETINFO") }
+                ["id", "getname", "setname", "setinfo", "capa", "tracking"].contains("\(subcommand.name)")
+            else {
+                return self.fail(
+                    "ERR the Sentinel port has only CLIENT ID, GETNAME, SETNAME, SETINFO, CAPA and TRACKING")
+            }
             guard subcommand.accepts(argumentCount: arguments.count - 1) else {
                 return self.failArity("\(subcommand.fullName)")
             }

@@ -48,6 +48,8 @@ extension RedisConnection {
         }
         guard arguments.isWord(2, "on") else { return self.fail("ERR syntax error") }
         if let refusal = self.refusal(of: wanted) { return self.fail(refusal) }
+        // A sentinel has no keys, and its clients have no right to hear of any.
+        guard self.port != .sentinel else { return self.answer { $0.ok() } }
         // Clients send it with their first words, and give up at an error.
         let backend = self.server.backend
         self.hold(arguments, until: { backend?.supports(.redis74) == true }) { _ in

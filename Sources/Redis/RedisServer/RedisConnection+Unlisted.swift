@@ -1,0 +1,29 @@
+import Cache
+
+/// Commands that clients send as they connect, and that `CommandTable` lacks: no script, transaction or rule can name them.
+extension RedisConnection {
+    private enum Unlisted: String {
+        case readonly, readwrite, asking, module
+    }
+
+    func runUnlisted(_ arguments: RedisArguments) {
+        guard self.version == 3 || self.subscriptions.isEmpty, arguments[0].count <= 16,
+            let command = Unlisted(rawValue: arguments.text(0).lowercased()),
+            command != .asking || self.port == .cluster
+        else { return self.unknown(arguments) }
+        if command == .module, arguments.count > 1, !arguments.isWord(1, "list") {
+            return self.fail("ERR modules are not supported")
+        }
+        guard arguments.count == (command == .module ? 2 : 1) else { return self.failArity(command.rawValue) }
+        guard self.isAuthenticated else { return self.fail("NOAUTH Authentication required.") }
+        guard self.transaction == nil else {
+            return self.fail("ERR '\(command.rawValue)' is not supported within a transaction")
+        }
+        switch command {
+        case .module: return self.answer { $0.array(0) }
+        case .readonly, .readwrite: self.redirection.readsAnywhere = command == .readonly
+        case .asking: break
+        }
+        self.answer { $0.ok() }
+    }
+}
