@@ -41,6 +41,28 @@ def lead(cluster, name, leaders):
     eventually("the masters", lambda: all(masters(node) == ports for node in NODES))
 
 
+def test_a_master_serves_the_keys_that_it_has_listed(cluster):
+    space(cluster, "create cleaned --shards 3")
+    plain(cluster, "cleaned", 1).mset(dict.fromkeys(KEYS, 1))
+    lead(cluster, "cleaned", [1, 1, 1])
+    lead(cluster, "cleaned", [2, 2, 2])
+    for listing in (redis.Redis.scan_iter, redis.Redis.keys):
+        client = direct(cluster, "cleaned", 1)
+        assert client.dbsize() == 3
+        with pytest.raises(redis.exceptions.MovedError):
+            client.get("a")
+        assert [client.get(key) for key in listing(client)] == ["1"] * 3
+
+
+def test_dropping_a_space_does_not_widen_the_scans_of_another(cluster):
+    space(cluster, "create narrow --shards 3 --copies 1")
+    plain(cluster, "narrow", 1).mset(dict.fromkeys(KEYS, 1))
+    space(cluster, "create scratch")
+    space(cluster, "drop scratch")
+    masters = [direct(cluster, "narrow", node) for node in NODES]
+    eventually("each key once", lambda: sorted(key for one in masters for key in one.scan_iter()) == sorted(KEYS))
+
+
 def test_a_scan_reaches_every_key_while_leaders_move_and_with_an_old_map(cluster):
     space(cluster, "create scanned --shards 3")
     keys = {f"key{number}" for number in range(600)}
@@ -52,7 +74,7 @@ def test_a_scan_reaches_every_key_while_leaders_move_and_with_an_old_map(cluster
     lead(cluster, "scanned", [3, 2, 3])
     assert seen | set(walk) == keys
     assert len(client.get_primaries()) == 2
-    assert set(client.scan_iter(count=100)) == keys
+    assert set(client.scan_iter(count=100)) == set(client.keys(target_nodes=client.PRIMARIES)) == keys
 
     # The map outlives its cache, and lacks a master of the next.
     space(cluster, "drop scanned")
@@ -144,3 +166,15 @@ def test_fields_expire_through_exports_and_backups(cluster, tmp_path):
     cluster.ask("backup", "restore", f"{tmp_path}/backups", "--space", "fields")
     for name in ["imported", "fields"]:
         assert plain(cluster, name, 2).hpexpiretime("a", "stays", "goes", "brief") == [-1, 4_000_000_000_000, -2]
+
+
+def test_duplicates_end_once_all_maps_are_newer(cluster):
+    cluster.stop(*NODES)
+    cluster.flags = [*cluster.flags, "--cluster-map-age", "1s"]
+    cluster.start(*NODES)
+    space(cluster, "create aged --shards 3")
+    plain(cluster, "aged", 1).mset(dict.fromkeys(KEYS, 1))
+    lead(cluster, "aged", [1, 1, 1])
+    lead(cluster, "aged", NODES)
+    masters = [direct(cluster, "aged", node) for node in NODES]
+    eventually("each key once", lambda: sorted(key for one in masters for key in one.scan_iter()) == sorted(KEYS))

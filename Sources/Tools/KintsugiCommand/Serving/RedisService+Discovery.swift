@@ -1,5 +1,6 @@
 import Client
 import RedisServer
+import Replication
 
 /// The hosts that clients are sent to. A wildcard such as 0.0.0.0 would lead them nowhere.
 struct AnnouncedHosts {
@@ -21,6 +22,8 @@ extension RedisService {
     func withDiscovery(_ settings: Settings, hosts: AnnouncedHosts) -> RedisService {
         var service = self
         service.role = RedisRole(rawValue: settings.text(.redisRole)!)!
+        let mapAge = settings.milliseconds(.clusterMapAge)
+        service.mapAge = mapAge == 0 ? nil : .milliseconds(UInt64(mapAge))
         for (setting, port) in [(Setting.sentinelListen, RedisPort.sentinel), (.clusterListen, .cluster)] {
             guard let address = settings.text(setting).flatMap(HostPort.init) else { continue }
             service.add(port, at: (address.host, address.port), announcedHost: hosts.host(forListener: address.host))

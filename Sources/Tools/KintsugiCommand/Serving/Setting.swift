@@ -27,6 +27,7 @@ enum Setting: String, CaseIterable, Sendable {
     case sentinelName = "sentinel.name"
     case sentinelMaster = "sentinel.master"
     case clusterListen = "cluster.listen"
+    case clusterMapAge = "cluster.map-age"
     case peerListen = "peer.listen"
     case postgresListen = "postgres.listen"
     case s3Listen = "s3.listen"
@@ -85,6 +86,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .node: .number(1...65535)
         case .peerFind: .nodes
         case .sentinelListen, .clusterListen: .announcedAddress
+        case .clusterMapAge: .duration(0...31_536_000_000)
         case .redisRole: .choice(RedisRole.allCases.map(\.rawValue))
         case .sentinelName: .name
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
@@ -130,6 +132,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .tlsLifetime: "90d"
         case .sentinelName: "mymaster"
         case .sentinelMaster: "sticky"
+        case .clusterMapAge: "0"
         case .peerEncryption: "auto"
         case .encryptedVolume: "off"
         case .maxClients: "10000"
@@ -181,6 +184,8 @@ enum Setting: String, CaseIterable, Sendable {
             "sticky: a sentinel names a node for as long as it serves, and every node reports the role master. leader: both follow the leader. Use the same value on all nodes."
         case .clusterListen:
             "The address for Redis Cluster clients. Off by default. Kept for later starts; `none` clears it."
+        case .clusterMapAge:
+            "How old a Cluster client's map of the slots can be; 0 is unlimited. For so long a node lists the keys of shards that it no longer leads. A client with an older map can miss keys."
         case .peerListen: "The address for other nodes (TCP and UDP). Default: the seed's address."
         case .postgresListen: "The address for PostgreSQL clients. Default: redis.listen, port + 200."
         case .s3Listen: "The address for S3 clients. Default: redis.listen, port + 300."

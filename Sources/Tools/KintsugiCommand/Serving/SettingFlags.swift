@@ -55,6 +55,7 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.sentinelName.flag, help: Setting.sentinelName.help) var sentinelName: String?
     @Option(name: Setting.sentinelMaster.flag, help: Setting.sentinelMaster.help) var sentinelMaster: String?
     @Option(name: Setting.clusterListen.flag, help: Setting.clusterListen.help) var clusterListen: String?
+    @Option(name: Setting.clusterMapAge.flag, help: Setting.clusterMapAge.help) var clusterMapAge: String?
     @Option(name: Setting.peerListen.flag, help: Setting.peerListen.help) var peerListen: String?
     @Option(name: Setting.postgresListen.flag, help: Setting.postgresListen.help) var postgresListen: String?
     @Option(name: Setting.s3Listen.flag, help: Setting.s3Listen.help) var s3Listen: String?
@@ -93,6 +94,7 @@ struct SettingFlags: ParsableArguments {
             .redisAdvertise: self.redisAdvertise, .redisRole: self.redisRole, .peerListen: self.peerListen,
             .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,
             .sentinelMaster: self.sentinelMaster, .clusterListen: self.clusterListen,
+            .clusterMapAge: self.clusterMapAge,
             .postgresListen: self.postgresListen,
             .postgresBin: self.postgresBin, .postgresPeerListen: self.postgresPeerListen,
             .s3Listen: self.s3Listen, .s3Domain: self.s3Domain, .filesListen: self.filesListen,
