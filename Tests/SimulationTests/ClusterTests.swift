@@ -187,7 +187,7 @@ import Testing
         case .provesAfterKill: [.skipsOnlyUnseen]
         case .countsLeaseFromGrant, .forgetsPromise, .readsByOldClock: [.leasesEndInTime]
         case .keepsTrackedValues: [.noStaleValues]
-        case .readsWithoutCopy: [.linearizability]
+        case .readsWithoutCopy, .readsWhenQueued: [.linearizability]
         case .dropsUnknownShards:
             [.leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .oneLeaderATerm, .liveness]
         case .leasesFromTheAnswer: [.revocationsHold]

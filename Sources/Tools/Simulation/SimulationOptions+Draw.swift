@@ -21,7 +21,7 @@ extension SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
         let others = Workload.allCases.filter {
-            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking].contains($0)
+            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions].contains($0)
         }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))

@@ -61,6 +61,7 @@ extension PlantedBug {
         case .leasesFromTheAnswer, .confirmsUnsavedKeys: ["workload=access"]
 
         // Caches.
+        case .readsWhenQueued: ["workload=transactions"]
         case .snapshotsGoOn, .chanceByPlace, .handsOutBesideTheLog, .popsWithoutReply, .publishesAtOnce,
             .scriptsKnowTheirNode, .scriptsEndByTheClock:
             ["workload=applications", "faults=no-state-flip,no-snapshot-rot,no-file-rot,no-journal-rot,no-read-errors"]

@@ -108,6 +108,8 @@ package struct Clients {
 
     private(set) var operations: [Operation] = []
     var slots: [Slot] = []
+    /// Of the planted bug `reads-when-queued`, by operation.
+    var earlyReplies: [Int: [UInt8]] = [:]
     private var lastConnection: UInt64 = 0
     private(set) var moment: UInt64 = 0
 

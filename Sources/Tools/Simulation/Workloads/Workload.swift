@@ -3,13 +3,14 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving, access, filling, tracking
+    case sharded, moving, access, filling, tracking, transactions
 
     package var explanation: String {
         switch self {
         case .mixed: "GET, SET, INCR, APPEND, SET with an expiry and WAIT on six keys; three of five are writes"
         case .reads: "nine of ten are reads"
         case .writes: "nine of ten are writes"
+        case .transactions: "like `mixed`, and two of three reads are transactions that read their key twice"
         case .hot: "all on one counter and one register"
         case .pipelined: "long pipelines: up to 32 requests of a connection under way"
         case .locks: "one key that is set now and then, with an expiry of up to two seconds, and read all the while"
@@ -37,7 +38,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking:
+            .files, .evicting, .access, .filling, .tracking, .transactions:
             60
         }
     }
@@ -48,7 +49,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking:
+            .files, .evicting, .access, .filling, .tracking, .transactions:
             0...Clients.keys.count - 1
         }
     }

@@ -56,6 +56,7 @@ extension World {
         let name = Clients.keys[operation.key].name
         let command: [UInt8] =
             switch operation.kind {
+            case .get where self.isTransaction(number): self.transaction(number, reading: name, at: node)
             case .get: CommandCoding.encode(.get, [name])
             case .set: CommandCoding.encode(.set, [name, Array("\(number)".utf8)])
             case .increment: CommandCoding.encode(.incr, [name])
@@ -109,11 +110,13 @@ extension World {
         }
         let number = self.clients.slots[slot].owed.removeFirst()
         let kind = self.clients.operations[number].kind
+        // What a wrong state answers counts as no answer.
+        let isExposed = self.nodes[self.clients.slots[slot].node].wrongStates[.default] != nil
+        let isTransaction = outcome == .answered && self.isTransaction(number)
+        let reply = isTransaction ? try self.value(ofTransaction: number, reply, isExposed: isExposed) : reply
         guard let outcome = Clients.outcome(kind, reply, outcome) else {
             throw Violation(.repliesInOrder, "operation \(number) (\(kind)) is answered with \(Self.text(reply))")
         }
-        // What a wrong state answers counts as no answer.
-        let isExposed = self.nodes[self.clients.slots[slot].node].wrongStates[.default] != nil
         switch outcome {
         case .done, .number, .value:
             try self.archive?.checkAcknowledged(
@@ -142,7 +145,7 @@ extension World {
         }
     }
 
-    private static func text(_ reply: ArraySlice<UInt8>) -> String {
+    static func text(_ reply: ArraySlice<UInt8>) -> String {
         "'" + String(decoding: reply.prefix(60), as: UTF8.self) + "'"
     }
 
