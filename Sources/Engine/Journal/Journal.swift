@@ -210,7 +210,7 @@ public final class Journal: Sendable {
             var isWritten = false
             if let step {
                 self.layout.withLock { $0 = pipeline.layout }
-                _ = self.oldestUnfinishedSync.compareExchange(expected: 0, desired: bootTime(), ordering: .relaxed)
+                self.oldestUnfinishedSync.store(bootTime(), ordering: .relaxed)
                 do throws(FileError) {
                     try Self.perform(step, &pipeline, disk)
                     if case .write = step { isWritten = true }

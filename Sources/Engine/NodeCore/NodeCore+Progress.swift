@@ -28,7 +28,8 @@ extension NodeCore {
 
     /// P_r: the fraction of the nodes that are in full service, as far as this one can tell.
     package var recoveryRate: Double {
-        let isServing = self.groups.allSatisfy(\.isSound) && !self.lacksContents && self.disk.isWell && !self.slowDisk.isSlow
+        let isServing =
+            self.groups.allSatisfy(\.isSound) && !self.lacksContents && self.disk.isWell && !self.slowDisk.isSlow
         return Double(self.peers.count(where: self.isServing) + (isServing ? 1 : 0)) / Double(self.peers.count + 1)
     }
 }

@@ -60,6 +60,14 @@ package enum Feature: Sendable {
     case boundMounts
     /// Nodes tell each other of a slow disk, and the ledger records it. A change of strategy waits for no retired disk.
     case slowDisks
+    /// The failover record has the commands of `space upgrade`.
+    case postgresUpgrades
+    /// A cache answers a transaction that only reads like any other read.
+    case readTransactions
+    /// The cluster's administrators are members of `kintsugi_operator`. An older primary would not revoke that.
+    case postgresOperators
+    /// Among copies with equal WAL, a failover prefers the one with the most slots, and then the one whose replay was ahead.
+    case rankedWitnesses
 
     /// The protocol version that introduced it.
     @inlinable
@@ -78,7 +86,9 @@ package enum Feature: Sendable {
             .chunkRooms, .relocations, .archives, .authority, .redis74, .orderedDefinitions, .emptyRecovery,
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
-        case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks: 9
+        case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
+            .readTransactions, .postgresOperators, .rankedWitnesses:
+            9
         }
     }
 }

@@ -22,12 +22,12 @@ package final class ClientSocket {
     private var buffer: [UInt8] = []
     private var offset = 0
     private var limitMilliseconds = 0
-/// Since the last receive.
-private var sentBytes: Int = 0
+    /// Since the last receive.
+    private var sentBytes: Int = 0
     private var tls: TLSConnection?
     private static let maxLineBytes = 32 << 20
-private static let smallRequest: Int = 16 << 10
-private static let lookMilliseconds: Int = 50
+    private static let smallRequest: Int = 16 << 10
+    private static let lookMilliseconds: Int = 50
 
     /// - Parameter host: a name, or an address of IPv4 or IPv6. Each address of a name is tried.
     /// - Throws: where nobody answers in time.
@@ -139,7 +139,7 @@ private static let lookMilliseconds: Int = 50
 
     private func sendPlain(_ bytes: [UInt8]) throws(ClientError) {
         self.sentBytes += bytes.count
-var sent = 0
+        var sent = 0
         while sent < bytes.count {
             let count = bytes[sent...].withUnsafeBytes {
                 Glibc.send(self.descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
@@ -223,7 +223,7 @@ var sent = 0
         self.buffer.removeSubrange(..<self.offset)
         self.offset = 0
         try self.awaitDelivery()
-if Impatience.isSet,
+        if Impatience.isSet,
             try !Impatience.wait(for: POLLIN, on: self.descriptor, milliseconds: self.limitMilliseconds)
         {
             throw self.failure("receive", ETIMEDOUT)
@@ -242,17 +242,19 @@ if Impatience.isSet,
     }
 
     /// On a narrow link most of a large request is still in the kernel when `send` returns. That is not the server's silence.
-private func awaitDelivery() throws(ClientError) {
-guard exchange(&self.sentBytes, with: 0) > Self.smallRequest else { return }
-var (queued, silence) = (Int32.max, 0)
-while case var left = Int32(0), ioctl(self.descriptor, UInt(TIOCOUTQ), &left) == 0, left > Self.smallRequest {
-(queued, silence) = (left, left < queued ? 0 : silence + Self.lookMilliseconds)
-guard silence < self.limitMilliseconds || self.limitMilliseconds == 0 else { throw self.failure("send", ETIMEDOUT) }
-if try Impatience.wait(for: POLLIN, on: self.descriptor, milliseconds: Self.lookMilliseconds) { return }
-}
-}
+    private func awaitDelivery() throws(ClientError) {
+        guard exchange(&self.sentBytes, with: 0) > Self.smallRequest else { return }
+        var (queued, silence) = (Int32.max, 0)
+        while case var left = Int32(0), ioctl(self.descriptor, UInt(TIOCOUTQ), &left) == 0, left > Self.smallRequest {
+            (queued, silence) = (left, left < queued ? 0 : silence + Self.lookMilliseconds)
+            guard silence < self.limitMilliseconds || self.limitMilliseconds == 0 else {
+                throw self.failure("send", ETIMEDOUT)
+            }
+            if try Impatience.wait(for: POLLIN, on: self.descriptor, milliseconds: Self.lookMilliseconds) { return }
+        }
+    }
 
-private func failure(_ what: String, _ code: Int32) -> ClientError {
+    private func failure(_ what: String, _ code: Int32) -> ClientError {
         ClientError(description: "\(what): \(String(cString: strerror(code == EAGAIN ? ETIMEDOUT : code)))")
     }
 }

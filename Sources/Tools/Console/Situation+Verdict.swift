@@ -8,7 +8,7 @@ extension Situation {
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
             self.findingsOnData, self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
-             self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+            self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -63,8 +63,9 @@ extension Situation {
             return lockedOut.contains(me) ? [] : [Finding("node \(me) is partitioned from the majority")]
         }
         // Such a node is out of its in-sync sets, but no repair is under way.
-let slow = self.reports.filter { $0.status.is_disk_slow == true && $0.status.state == "recovering" }.map(\.status.id)
-let states: KeyValuePairs = [
+        let slow = self.reports.filter { $0.status.is_disk_slow == true && $0.status.state == "recovering" }.map(
+            \.status.id)
+        let states: KeyValuePairs = [
             "down": "down", "cut-off": "partitioned", "sick": "unable to write to disk", "recovering": "being repaired",
             "starting": "starting", "joining": "joining",
         ]

@@ -267,7 +267,7 @@ package struct IncidentTracker {
                 // When that came about an earlier run may have seen, not this one.
                 self.open[at].leaderless.removeAll { $0.group == group && $0.term < term }
             } else if self.open[at].isPlanned || hasCommitted || self.open[at].cause == .diskSlow {
-// A node with a slow disk learns of the commit only a sync later.
+                // A node with a slow disk learns of the commit only a sync later.
                 self.changed(group, term: term, to: leader, at, now: now)
             }
         }

@@ -141,7 +141,7 @@ struct SimulatedJournal {
             return nil
         }
         self.underway = step
-        if self.oldestUnfinishedSync == nil { self.oldestUnfinishedSync = now }
+        self.oldestUnfinishedSync = now
         switch step {
         case .write(let plan): return (plan.isNew, self.pipeline.recordsUnderway.count)
         case .makeReserve: return (true, 0)

@@ -139,7 +139,11 @@ final class SlownessTrial {
     func injectSlowDisks(_ draw: inout Random) {
         guard self.begins(), self.world.now + .seconds(20) < self.world.options.faultTime else { return }
         let (sync, core, seed) = (Self.slowSync(&draw), self.world.nodes[0].core!, draw.next())
-        func roles() -> [UInt64] { core.groupStatus.map(\.term) + [core.record(of: .default)?.version ?? 0] }
+        func roles() -> [UInt64] {
+            core.groupStatus.prefix(2).flatMap { [$0.term, UInt64($0.leader?.rawValue ?? 0)] } + [
+                core.record(of: .default)?.version ?? 0
+            ]
+        }
         let before = roles()
         for node in self.world.nodes { node.slowSync = sync }
         self.after(self.world.options.faultTime - self.world.now - .seconds(19)) {
@@ -148,7 +152,7 @@ final class SlownessTrial {
             }
             func leader() -> SimulatedNode? { self.world.nodes.first { $0.core?.inspect(.system)?.role == .leader } }
             var draw = Random(seed: seed)
-            self.world.kill(leader()!, &draw)
+            if let leader = leader() { self.world.kill(leader, &draw) }
             self.after(.seconds(18)) {
                 guard leader() != nil else { throw Violation(.majorityServes, "no leader with syncs of \(sync) ns") }
                 self.isPassed = true
