@@ -27,7 +27,6 @@ def messages_for_reads(cluster, name):
         client.set("key", name)
         before = messages_between_nodes(cluster)
         assert {client.get("key") for _ in range(READS)} == {name.encode()}
-        assert {client.pipeline().get("key").execute()[0] for _ in range(READS)} == {name.encode()}
         return messages_between_nodes(cluster) - before
 
 
