@@ -38,7 +38,7 @@ elif [ "${1:-}" = package ]; then
   command -v python3 >/dev/null || missing+=(python3)
 elif [ "${1:-}" = clients ]; then
   for package in python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy \
-    iproute2 nftables; do
+    nodejs node-redis iproute2 nftables; do
     [ "$(dpkg-query -Wf '${db:Status-Status}' $package 2>/dev/null)" = installed ] || missing+=("$package")
   done
 elif [ "${1:-}" != build ]; then

@@ -2,6 +2,7 @@
 
 A client prints `ok` for each request or job that completed, and `error ...` for each failure that it saw. Those that do
 not speak Redis add their node to `ok`. The others use their name as a key, and MONITOR shows where it arrives.
+One that appends numbers to a list prints `ok #NUMBER`, and the list must have them all in the end.
 """
 
 import argparse
@@ -20,6 +21,8 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import redis
+
 from harness.nodes import ENVIRONMENT, HOST, NODES, Cluster, Failure, eventually
 
 HERE = Path(__file__).resolve().parent
@@ -36,6 +39,7 @@ PROGRAMS = {
     "phpredis-cluster": PHP,
     "go-redis-sentinel": GO,
     "go-redis-cluster": GO,
+    "node-redis-cluster": ["env", "NODE_PATH=/usr/share/nodejs", "node", f"{HERE}/node_clients.js"],
     "celery": [sys.executable, "-B", f"{HERE}/celery_jobs.py"],
     "sidekiq": ["sidekiq", "--require", f"{HERE}/sidekiq_jobs.rb", "--concurrency", "2", "--queue"],
     "libpq": PYTHON,
@@ -53,16 +57,19 @@ class Client(threading.Thread):
         self.completed = self.errors = self.faults = self.most_errors = 0
         self.longest_pause = 0.0
         self.last_words = ""
+        self.acknowledged: list[bytes] = []
         self.start()
 
     def run(self) -> None:
         last = None
         for line in self.process.stdout or ():
-            if done := re.fullmatch(r"ok ?(\d)?\n", line):
+            if done := re.fullmatch(r"ok ?(\d)?(?:#(\d+))?\n", line):
                 now = time.monotonic()
                 self.longest_pause, last = max(self.longest_pause, now - (last or now)), now
                 self.node = int(done[1]) if done[1] else self.node
                 self.completed += 1
+                if done[2]:
+                    self.acknowledged.append(done[2].encode())
             else:
                 if line.startswith("error "):
                     self.errors += 1
@@ -186,6 +193,15 @@ def exercise(clients: list[Client], cluster: Cluster, password: str, fault: str,
         print(f"{c.name:20}{c.faults:6}{c.completed:11}{c.errors:8}{c.most_errors:19}{c.longest_pause:13.1f} s")
 
 
+def check_writes(clients: list[Client], cluster: Cluster, password: str) -> None:
+    with redis.Redis(HOST, cluster.port(1, "redis"), password=password) as reader:
+        for client in clients:
+            if acknowledged := set(client.acknowledged):
+                if lost := acknowledged - set(reader.lrange(client.name, 0, -1)):
+                    raise Failure(f"{client.name} has lost {len(lost)} acknowledged writes")
+                print(f"{client.name} has all its {len(acknowledged)} acknowledged writes")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kintsugi", required=True, type=Path, metavar="PATH")
@@ -202,7 +218,8 @@ def main() -> None:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="kintsugi-clients-")))
         flags = ["--request-timeout", "5s", "--sentinel-master", options.sentinel_master]
         go = os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
-        subprocess.run(["go", "build", f"{HERE}/go_clients.go"], cwd=folder, env=go, check=True)
+        if any(PROGRAMS[name] is GO for name in options.only):
+            subprocess.run(["go", "build", f"{HERE}/go_clients.go"], cwd=folder, env=go, check=True)
         cluster = stack.enter_context(Cluster(options.kintsugi, folder, options.base_port, flags))
         environment = prepare(cluster, password)
 
@@ -217,6 +234,7 @@ def main() -> None:
         spawn("/usr/sbin/haproxy", "-q", "-f", f"{HERE}/haproxy.cfg")
         clients = [Client(name, spawn(*PROGRAMS[name], name)) for name in options.only]
         exercise(clients, cluster, password, options.fault, options.rounds)
+        check_writes(clients, cluster, password)
 
 
 if __name__ == "__main__":
