@@ -42,7 +42,8 @@ elif [ "${1:-}" = package ]; then
   command -v dpkg-shlibdeps >/dev/null || missing+=(dpkg-dev)
   command -v python3 >/dev/null || missing+=(python3)
 elif [ "${1:-}" = clients ]; then
-  need python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy iproute2 nftables
+  need python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy nodejs \
+    node-redis iproute2 nftables
 elif [ "${1:-}" = frameworks ]; then
   need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
 elif [ "${1:-}" != build ]; then
