@@ -27,6 +27,8 @@ def inode(space, node):
 def tear_record(cluster, shop, segments, surplus):
     """Kills the primary when its standbys have only a record's beginning. Returns the segment that they wait for."""
     a, b, c = shop.roles()
+    # That of its promotion could otherwise end in the WAL that is erased.
+    shop.run_directly(a, "checkpoint")
     with shop.without_wal(a, b, c):
         (start,) = shop.run_directly(a, POSITION)
         names = [segment(shop, start + n * SEGMENT_BYTES) for n in range(segments + 1)]
