@@ -178,7 +178,7 @@ def test_the_simulator_passes_and_catches_each_planted_bug(cluster):
     assert "passed" in cluster.run(*simulate, "--seed", "20000", "--runs", "5")
     bugs = [line.split()[0] for line in cluster.run(*simulate, "--planted", "list").splitlines()]
     # The search begins at the first seed that catches each.
-    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 1, 2, 19, 1, 1, 7, 1, 11, 3, 4], strict=True):
+    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 1, 2, 19, 1, 1, 7, 1, 11, 3, 4, 1], strict=True):
         with pytest.raises(subprocess.CalledProcessError) as failure:
             cluster.run(*simulate, "--seed", str(seed), "--runs", "300", "--planted", bug)
         assert failure.value.returncode == 10, bug
