@@ -1,6 +1,6 @@
 package import AdminAPI
 
-/// A step in a change of PostgreSQL's major version, or a dry run of it. Decision 0071 has the rules.
+/// A step in a change of PostgreSQL's major version, or a dry run of it. Decision 0072 has the rules.
 package enum UpgradeCommand: Codable, Equatable, Sendable {
     case begin(version: Int, isDryRun: Bool)
     case checked(node: Int, obstacles: [String], losses: [String])

@@ -199,7 +199,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .consoleListen:
             "Address for the console, the probes and the metrics. Default: the Redis host, and its port + 400 if that is free."
         case .postgresBin:
-            "The directory of PostgreSQL's programs, for spaces of kind postgres. Default: /usr/lib/postgresql/*/bin, /usr/pgsql-*/bin, then PATH."
+            "The directories of PostgreSQL's programs, separated by colons, for spaces of kind postgres. Default: /usr/lib/postgresql/*/bin, /usr/pgsql-*/bin, then PATH."
         case .postgresPeerListen:
             "The address for PostgreSQL's traffic between nodes, open once a space of kind postgres or a database with --copies exists. Default: peer.listen, port + 700."
         case .filesListen:
