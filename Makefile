@@ -52,7 +52,7 @@ help:
 	@echo "  processes       all but the simulator's tests"
 	@echo "  console         the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
 	@echo
-	@echo "Parts of make long"
+	@echo "Parts of make long (NEWER_POSTGRES=DIR, the programs of a newer PostgreSQL, adds the tests of space upgrade)"
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server"

@@ -49,7 +49,7 @@ def carts_led_by_first(cluster, strategy):
 
 
 def test_a_slow_primary_hands_over_and_returns_when_it_is_well(tmp_path):
-    compiler = ["clang", "-shared", "-fPIC", "-x", "c", "-", "-o", tmp_path / "slow.so"]
+    compiler = ["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", tmp_path / "slow.so"]
     subprocess.run(compiler, input=SLOW_SYNC, text=True, check=True)
     with SlowCluster(BINARY, tmp_path, PORT) as cluster:
         carts = carts_led_by_first(cluster, "in-sync")
