@@ -68,7 +68,8 @@ struct SyncTime {
     private var longest: (age: Nanoseconds, at: Instant) = (0, Instant(nanoseconds: 0))
 
     mutating func observe(age: Nanoseconds, now: Instant) {
-        if age >= max(Self.noteworthy, self.value(now: now)) { self.longest = (min(age, .seconds(4)), now) }
+        let known = self.value(now: now)
+        if age >= max(Self.noteworthy, known / 2) { self.longest = (min(max(age, known), .seconds(4)), now) }
     }
 
     func value(now: Instant) -> Nanoseconds { now - self.longest.at <= 2 * self.longest.age ? self.longest.age : 0 }

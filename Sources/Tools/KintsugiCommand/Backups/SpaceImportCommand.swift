@@ -18,7 +18,7 @@ extension SpaceCommand {
                 Stop other writers first. An interrupted import leaves partial data: repeat it with --replace.
 
                 From a Redis Cluster, give the files of all masters at once. A key that is in two of them is refused.
-                  kintsugi space import sessions master-1.rdb master-2.rdb master-3.rdb --shards 6 --dir /tmp/k
+                  kintsugi space import sessions a.rdb b.rdb c.rdb --shards 6 --dir /tmp/k
 
                 From a postgresql:// URL it copies that database with its roles, owners, grants and policies into an empty \
                 space of kind postgres. It first lists what the space cannot take. It runs psql and pg_dump, which read PGPASSWORD.
