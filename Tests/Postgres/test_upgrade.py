@@ -184,6 +184,10 @@ def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(clus
         select lo_from_bytea(77, 'large'); create unlogged table scratch (); alter database shop set lock_timeout = '9s';
         grant select on notes to kintsugi_reader; grant execute on function lo_creat to web""")
     shop.run("create table jobs.queue as select generate_series(1, 100); alter role web set timezone = 'Japan'", **web)
+    shop.run("""
+        create extension unaccent;
+        create function plain(text) returns text immutable language plpgsql as 'begin return unaccent($1); end';
+        create index on notes using gin (plain(body) gin_trgm_ops)""")
     slot = ["--slot", "feed", "--create-slot", "--dbname", shop.url(1)]
     subprocess.run([shop.program("pg_recvlogical"), *slot], check=True)
 
@@ -208,6 +212,8 @@ def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(clus
         assert HOST in shop.run("select host(client_addr) from pg_stat_activity where usename = 'web'", **dba)
     shop.run("select lo_creat(-1)", **web)
     shop.run("revoke clerks from web")
+    assert shop.run("select proconfig from pg_proc where proname = 'plain'") == [None]
+    shop.run("drop function plain cascade; drop extension unaccent")
     for login, sql in (web, "table notes"), (web, "select lo_create(0)"), (reader, "set role kintsugi_reader"):
         with pytest.raises(errors.InsufficientPrivilege):
             shop.run(sql, **login)

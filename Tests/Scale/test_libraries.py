@@ -78,3 +78,38 @@ def test_a_transaction_that_reads_is_answered_while_writes_are_refused(cluster):
     eventually("a refusal", is_refused)
     assert client.pipeline().pttl("price").ping().get("price").execute() == [-1, True, b"42"]
     cluster.start(3)
+
+
+def test_an_expired_key_holds_up_no_other_read_while_nothing_can_be_committed(cluster):
+    number = space(cluster, "create tokens --strategy in-sync --min-copies 3")["number"]
+    client = connect(cluster, 1, number)
+    client.set("lasting", 1)
+    client.set("brief", 1, ex=10)
+    cluster.kill(3)
+
+    def refusal():
+        try:
+            client.get("brief")
+        except redis.ResponseError as error:
+            return str(error)
+
+    assert "expiry" in eventually("the key to expire", refusal)
+    assert client.get("lasting") == b"1"
+    cluster.start(3)
+
+
+def test_an_acknowledgement_wakes_no_consumer(cluster):
+    client = connect(cluster, 1)
+    client.xgroup_create("mail", "senders", mkstream=True)
+    first = client.xadd("mail", {"a": 1})
+    client.xreadgroup("senders", "ada", {"mail": ">"})
+    with ThreadPoolExecutor() as pool:
+        reader = pool.submit(client.xreadgroup, "senders", "bo", {"mail": ">"}, block=30_000)
+        eventually("the poll", lambda: len(client.xinfo_consumers("mail", "senders")) == 2)
+        # Another poll would create the consumer again.
+        client.xgroup_delconsumer("mail", "senders", "bo")
+        client.xack("mail", "senders", first)
+        client.set("later", 1)
+        assert len(client.xinfo_consumers("mail", "senders")) == 1
+        client.xadd("mail", {"a": 2})
+        assert reader.result()

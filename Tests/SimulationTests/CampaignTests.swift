@@ -67,6 +67,7 @@ struct CampaignTests {
         "9100000+nodes=4+strategy=in-sync+workload=placed",
         "3+nodes=5+strategy=primary-backup+workload=placed",
         "56100065+reads=lease+ticks=400+workload=locks+faults=nodes",
+        "18+strategy=in-sync+ticks=500+faults=default,narrow-link=20,lasting-slow-disk=10,every=600",
         "14+faults=disks", "35+faults=disks", "22+faults=nodes", "30+faults=nodes",
         "76+faults=none,power-cut=40,total-power-cut=5,slow-disk=10,journal-rot=30,death-after-rot,every=60",
     ]) func runsThatOnceFailed(token: String) throws {

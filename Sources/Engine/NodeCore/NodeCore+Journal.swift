@@ -63,8 +63,10 @@ extension NodeCore {
         while let first = self.journal.takeCompleted(through: ticket) {
             for mark in first.marks {
                 guard let named = self.wake(mark.group) else {
-                    // It is dropped, and its journal says so: its files go.
-                    self.effects.obsoleteSnapshots.append((mark.group, below: .max, keeping: []))
+                    // It is dropped. Its files go when its journal says so, which an earlier snapshot's record does not.
+                    if mark.index == .max {
+                        self.effects.obsoleteSnapshots.append((mark.group, below: .max, keeping: []))
+                    }
                     continue
                 }
                 named.checkpoint.journalled(mark.index)

@@ -16,12 +16,16 @@ extension NodeCore {
         return lags
     }
 
-    /// Of the snapshots that peers are sending to this node.
+    /// Of the snapshots and clones that peers are sending to this node.
     package var incomingSnapshotBytes: (received: UInt64, total: UInt64) {
         var bytes: (received: UInt64, total: UInt64) = (0, 0)
         for group in self.groups {
             bytes.received &+= group.incoming?.nextOffset ?? 0
             bytes.total &+= group.incoming?.size ?? 0
+        }
+        for clone in self.supervised.values.compactMap(\.clonedBytes) {
+            bytes.received &+= UInt64(clone.lowerBound)
+            bytes.total &+= UInt64(clone.upperBound)
         }
         return bytes
     }

@@ -10,6 +10,8 @@ package struct Topology: Sendable {
         /// Drained, or being removed.
         package var isDrained = false
         package var hasCopy = true
+        /// False if its disk is full or failing.
+        package var takesWrites = true
         /// False if its process is known to be gone, rather than silent.
         package var isConnected = true
 
@@ -43,6 +45,7 @@ extension NodeCore {
             var node = Topology.Node(id)
             node.isAvailable = isAvailable
             node.isDrained = self.register[id]?.part == .drained || self.register.isLeaving(id)
+            node.takesWrites = !self.diskLevel(of: id).isFailing
             node.hasCopy = voters.contains { $0.node == id }
             node.isConnected = self.peers.first { $0.member.node == id }?.isConnected ?? true
             return node

@@ -378,10 +378,11 @@ package final class CacheMachine {
     }
 
     /// Sets a key; `fill` writes the value's bytes. `keepsTrees`: the key's old value had the same trees, or gave them away.
-    /// `tellsClients`: those that wait for the key, or track it.
+    /// `wakes`, `invalidates`: the clients that wait for the key, or track it.
     func set(
         _ key: UnsafeRawBufferPointer, valueLength: Int, expiry: UInt64?, form: Record.Form = .automatic,
-        keepsTrees: Bool = false, tellsClients: Bool = true, fill: (UnsafeMutableRawBufferPointer) -> Void
+        keepsTrees: Bool = false, wakes: Bool = true, invalidates: Bool = true,
+        fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
         self.budget -= Work.key + (self.makesDraft(form, valueLength: valueLength) ? valueLength / 4 : valueLength)
         let hash = self.hash(key)
@@ -393,10 +394,8 @@ package final class CacheMachine {
             block, key: key, valueLength: valueLength, expiry: expiry, modified: self.appliedIndex,
             accessed: AccessTime(self.time), form: form)
         fill(record.mutableValue)
-        if tellsClients {
-            if form.treeCount > 0 { self.noteReady(key) }
-            self.noteInvalid(key, in: shard)
-        }
+        if wakes, form.treeCount > 0 { self.noteReady(key) }
+        if invalidates { self.noteInvalid(key, in: shard) }
         if let slot = self.shards[shard].find(key, hash: hash) {
             let old = self.shards[shard].record(at: slot)!
             if old.form == .stream, form != .stream { self.noteVanished(key, in: shard) }

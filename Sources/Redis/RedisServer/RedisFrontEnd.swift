@@ -203,7 +203,7 @@ extension RedisFrontEnd: CoreLoopClients {
             text = "-UNKNOWN the write may or may not take effect: its outcome did not arrive in time\r\n"
         case .noTime:
             text =
-                "-MISCONF cannot record this key's expiry: too many of the space's disks are full or failing\r\n"
+                "-MISCONF cannot record this key's expiry: too many of the space's disks are full, failing or down\r\n"
         case .notRead:
             text = "-NOQUORUM nothing was written: no majority of the nodes answered this read in time\r\n"
         }

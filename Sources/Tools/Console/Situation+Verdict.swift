@@ -8,7 +8,7 @@ extension Situation {
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
             self.findingsOnData, self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
-            self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+            self.findingsOnClones, self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -99,6 +99,18 @@ extension Situation {
                     "Write less, or give it a faster link or a higher rebuild-rate. A higher max-memory keeps more of the log for it."
             )
             return Finding("node \(node) cannot catch up at this rate of writes", remedy: remedy, evidence: left)
+        }
+    }
+
+    /// Only the receiver knows of these.
+    private var findingsOnClones: [Finding] {
+        self.reports.compactMap { report in
+            guard let progress = report.progress, progress.unit == "bytes",
+                !self.catchUps.contains(where: { $0.node == report.status.id })
+            else { return nil }
+            let evidence =
+                "\(size(progress.done)) of about \(size(progress.total))" + Self.timeLeft(progress.seconds_left)
+            return Finding("node \(report.status.id) is receiving a copy", evidence: evidence)
         }
     }
 

@@ -23,6 +23,7 @@ package final class BulkTraffic {
     private unowned let core: NodeCore
     private var links: [Link] = []
     private var isIdle: Bool = true
+    private var fillsUntil: [NodeID: Instant] = [:]
     private var lastTicket: UInt64 = 0
     private var sampledAt: Instant = Instant(nanoseconds: 0)
 
@@ -40,9 +41,23 @@ package final class BulkTraffic {
         id == .system ? -1 : self.core.members(of: id).voters.count { $0.node != node && self.core.isUp($0.node) }
     }
 
-    func isBusy(with node: NodeID) -> Bool {
-        let now = self.core.now
-        return self.links.contains { $0.node == node && ($0.outgoing.isBusy(now: now) || $0.incoming.isBusy(now: now)) }
+    /// Whether this node or that peer is in a large transfer with anybody. Their link may share its line.
+    func isFilling(linkTo node: NodeID) -> Bool {
+        [node, self.core.configuration.me.node].contains { self.core.now < self.fillsUntil[$0] ?? self.core.now }
+    }
+
+    func noteQuestion(_ number: UInt64, from node: NodeID) {
+        guard number & Self.markerBit != 0 else { return }
+        self.fillsUntil[node] = self.core.now + .seconds(4)
+        if number != Self.markerBit { self.announceFilling() }
+    }
+
+    /// By the marker 0, which releases nothing.
+    private func announceFilling() {
+        let (me, now) = (self.core.configuration.me.node, self.core.now)
+        guard self.fillsUntil[me] ?? now < now + .seconds(3) else { return }
+        self.fillsUntil[me] = now + .seconds(4)
+        for node in self.core.peerNodes { self.core.effects.messages.append((node, .question(Self.markerBit))) }
     }
 
     // MARK: Sending
@@ -81,6 +96,7 @@ package final class BulkTraffic {
             }
             if let marker = link.outgoing.takeMarker(now: self.core.now) {
                 self.core.effects.messages.append((link.node, .question(marker | Self.markerBit)))
+                self.announceFilling()
             }
         }
         self.isIdle = self.links.allSatisfy { $0.outgoing.isIdle && $0.incoming.isIdle }
@@ -107,6 +123,7 @@ package final class BulkTraffic {
     /// Returns the ticket, which the caller gives back by `endFetch`.
     package func wantFetch(of bytes: Int, from node: NodeID, for id: GroupID) -> UInt64 {
         self.lastTicket += 1
+        self.announceFilling()
         let protection = self.protection(of: id, without: self.core.configuration.me.node)
         self.link(to: node).incoming.want(
             .fetch(self.lastTicket), bytes: bytes, protection: protection, now: self.core.now)
@@ -136,6 +153,7 @@ package final class BulkTraffic {
     func tick() {
         guard self.core.now - self.sampledAt >= .seconds(1) else { return }
         self.sampledAt = self.core.now
+        if self.links.contains(where: { !$0.incoming.isIdle }) { self.announceFilling() }
         for link in self.links {
             guard let peer = self.core.peers.first(where: { $0.member.node == link.node }), !peer.isSuspected,
                 link.outgoing.isBusy(now: self.core.now)

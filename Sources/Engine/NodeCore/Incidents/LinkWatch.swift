@@ -76,9 +76,8 @@ extension NodeCore {
             let roundTrip = self.peers[at].awaited.roundTrip.estimate
             if self.peers[at].isRefused || !self.peers[at].isConnected { self.peers[at].link.excuse(now: self.now) }
             // A catch-up fills the link on purpose.
-            if !self.bulk.isBusy(with: self.peers[at].member.node) {
-                self.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
-            }
+            if self.bulk.isFilling(linkTo: self.peers[at].member.node) { self.peers[at].link.excuse(now: self.now) }
+            self.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
             self.noteMissingAnswers(of: at)
             self.note(.slowLink, of: at, window: 2 * max(roundTrip, AwaitedAnswer.probeInterval))
             self.note(.chunkPort, of: at, window: .seconds(3))

@@ -11,6 +11,8 @@ package struct SupervisedSpace: Equatable, Sendable {
     /// Nodes whose copies are not in full service.
     package var recovering: [NodeID] = []
     package var losses: [WALLoss] = []
+    /// Of the clone that this node is making: the bytes so far, and about all of them.
+    package var clonedBytes: ClosedRange<Int>?
 
     package init() {}
 }

@@ -163,6 +163,7 @@ extension NodeCore {
         case .stateDigest(let said):
             self.receiveStateDigest(said, from: member)
         case .question(let number):
+            self.bulk.noteQuestion(number, from: member.node)
             self.effects.messages.append((member.node, .answer(number, self.beat(to: member.node))))
         case .answer, .reportWanted, .report:
             break

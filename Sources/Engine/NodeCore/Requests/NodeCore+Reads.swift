@@ -57,7 +57,10 @@ extension NodeCore {
                 return false
             }
             let item = batch.items[batch.next]
-            guard batch.awaitedTime.isWorthTrying(at: group.appliedIndex) else { return false }
+            guard
+                batch.awaitedTime.isWorthTrying(at: group.appliedIndex) || group.isReadPaused
+                    || self.commitsNothing(group)
+            else { return false }
             let isSettled = batch.awaitedTime.isSettled(at: group.appliedIndex)
             let clock = isSettled ? group.appliedTime : max(self.time(of: group), group.appliedTime)
             self.call.clearReply()
@@ -88,7 +91,7 @@ extension NodeCore {
             case .working:
                 group.isReadPaused = true
                 return false
-            case .needsTime where self.lacksDisks(group):
+            case .needsTime where self.commitsNothing(group):
                 // Nobody would give it one, and others wait behind it.
                 batch.awaitedTime = AwaitedTime()
                 batch.next += 1
@@ -102,6 +105,10 @@ extension NodeCore {
             }
         }
         return true
+    }
+
+    private func commitsNothing(_ group: Group) -> Bool {
+        self.lacksDisks(group) || group.replica.strategy.isAppointed && self.lacksCopies(group)
     }
 
     /// Of handing a reply on.

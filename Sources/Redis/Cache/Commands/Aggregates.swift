@@ -81,7 +81,8 @@ extension CacheMachine {
     // MARK: Putting back
 
     /// Makes it the key's value. Without elements the key goes, but for a stream's.
-    func store(_ aggregate: Aggregate, at key: UnsafeRawBufferPointer) {
+    /// - Parameter wakes: false if a client that waits for it can get nothing new.
+    func store(_ aggregate: Aggregate, at key: UnsafeRawBufferPointer, wakes: Bool = true) {
         if aggregate.first.isEmpty, aggregate.form != .stream {
             self.remove(key, keepsTrees: aggregate.isStored)
             return
@@ -93,7 +94,7 @@ extension CacheMachine {
         }
         self.set(
             key, valueLength: aggregate.recordBytes, expiry: aggregate.expiry, form: aggregate.form,
-            keepsTrees: aggregate.isStored, fill: aggregate.write)
+            keepsTrees: aggregate.isStored, wakes: wakes, fill: aggregate.write)
     }
 
     /// For a command that may pause. Replicas pause at different steps, so a part that it stores must leave no trace in the end:

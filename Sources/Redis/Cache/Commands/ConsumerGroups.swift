@@ -45,7 +45,7 @@ extension CacheMachine {
         self.see(name, of: group, in: &stream, key: key, isActive: false)
         self.set(
             self.arguments[key], valueLength: stream.recordBytes, expiry: stream.expiry, form: .stream,
-            keepsTrees: true, tellsClients: false, fill: stream.write)
+            keepsTrees: true, wakes: false, invalidates: false, fill: stream.write)
     }
 
     // MARK: XGROUP
@@ -131,7 +131,7 @@ extension CacheMachine {
                 throw unknown
             }
         }
-        self.store(stream, at: key)
+        self.store(stream, at: key, wakes: isCreate || isSet || isDestroy)
     }
 
     /// XGROUP SETID takes `-` and `+` as well.
@@ -285,6 +285,6 @@ extension CacheMachine {
             }
         }
         stream.set(group, named: name, self.nodes)
-        self.store(stream, at: self.arguments[key])
+        self.store(stream, at: self.arguments[key], wakes: group.last < head.last)
     }
 }

@@ -12,7 +12,7 @@ extension CacheMachine {
         }
         if number > 0 {
             stream.set(group, named: self.arguments[1], self.nodes)
-            self.store(stream, at: self.arguments[0])
+            self.store(stream, at: self.arguments[0], wakes: false)
         }
         reply.integer(number)
     }
@@ -202,7 +202,7 @@ extension CacheMachine {
         reply.array(number)
         reply.bytes += entries.bytes
         stream.set(group, named: self.arguments[1], self.nodes)
-        self.store(stream, at: self.arguments[0])
+        self.store(stream, at: self.arguments[0], wakes: false)
         if number == 0 { self.noteEmptyPoll(by: self.arguments[2], of: self.arguments[1], key: 0) }
     }
 
@@ -266,7 +266,7 @@ extension CacheMachine {
         for id in deleted { reply.bulk(id.text) }
         if number > 0 || !deleted.isEmpty {
             stream.set(group, named: self.arguments[1], self.nodes)
-            self.store(stream, at: self.arguments[0])
+            self.store(stream, at: self.arguments[0], wakes: false)
         }
         if number == 0 { self.noteEmptyPoll(by: self.arguments[2], of: self.arguments[1], key: 0) }
     }

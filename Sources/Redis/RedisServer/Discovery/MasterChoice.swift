@@ -22,7 +22,7 @@ extension Topology {
 
     /// The available copies but one, which stands for the master: this node's, or else the leader's.
     var replicas: [NodeID] {
-        let copies = self.nodes.filter { $0.hasCopy && $0.isAvailable }.map(\.id)
+        let copies = self.nodes.filter { $0.hasCopy && $0.isAvailable && $0.takesWrites }.map(\.id)
         let master = copies.first { $0 == self.me } ?? copies.first { $0 == self.leader } ?? copies.first
         return copies.filter { $0 != master }
     }

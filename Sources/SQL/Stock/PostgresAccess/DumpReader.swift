@@ -30,7 +30,11 @@ package struct DumpEntry {
     var isGrantInCatalog: Bool { self.kind == "ACL" && self.schema == Array("pg_catalog".utf8) }
 
     func isGrant(onOneOf functions: [String]) -> Bool {
-        self.isGrantInCatalog && functions.contains { self.name?.starts(with: "FUNCTION \($0)(".utf8) == true }
+        self.isGrantInCatalog && functions.contains(where: self.isGrant(on:))
+    }
+
+    func isGrant(on function: String) -> Bool {
+        self.kind == "ACL" && self.name?.starts(with: "FUNCTION \(function)(".utf8) == true
     }
 
     mutating func omit() { (self.definition, self.owner, self.hasData) = ([], [], false) }

@@ -8,6 +8,8 @@ package struct ImportCheck {
         var reasons: [String: String]
         /// The catalog's functions whose grants are carried over.
         var functions: [String]
+        /// Extensions' functions that were taken from `PUBLIC`.
+        var revoked: [String]?
     }
 
     /// For the space: the extensions that it has, or that a dump can create.
@@ -22,6 +24,7 @@ package struct ImportCheck {
             "language",
         ]
         return """
+            DO $$ BEGIN /* This loads the parameters of PL/pgSQL. */ END $$;
             WITH missing AS (SELECT tableoid AS class, oid AS id, extconfig FROM pg_extension
               WHERE extname <> ALL (ARRAY[\(extensions.map(literal).joined(separator: ", "))]::name[])),
             found (class, id, reason) AS (
@@ -33,12 +36,15 @@ package struct ImportCheck {
                 WHERE name = split_part(item, '=', 1) AND context <> 'user'
               UNION ALL SELECT *, 'only a superuser can create it' FROM (
                 SELECT tableoid AS class, oid AS id FROM pg_proc WHERE proleakproof
-                UNION ALL SELECT tableoid, oid FROM pg_cast WHERE castmethod = 'b'
+                UNION ALL SELECT tableoid, oid FROM pg_cast WHERE castmethod = 'b' OR castsource < 16384 AND casttarget < 16384
                 UNION ALL SELECT tableoid, oid FROM pg_foreign_server
                   WHERE srvfdw NOT IN (SELECT oid FROM pg_foreign_data_wrapper WHERE fdwname = 'postgres_fdw')
                 \(catalogs.map { "UNION ALL SELECT tableoid, oid FROM pg_\($0)" }.joined(separator: " "))) o)
             SELECT jsonb_build_object(
               'reasons', (SELECT coalesce(jsonb_object_agg(class || '/' || id, reason), '{}') FROM found WHERE id >= 16384),
+              'revoked', (SELECT jsonb_agg(proname) FROM pg_proc p JOIN pg_depend ON (classid, objid, deptype) = (p.tableoid, p.oid, 'e')
+                WHERE NOT has_function_privilege('public', p.oid, 'EXECUTE')
+                AND NOT EXISTS (SELECT FROM pg_init_privs WHERE (classoid, objoid) = (p.tableoid, p.oid))),
               'functions', (SELECT jsonb_agg(proname) FROM pg_proc
                 WHERE oid IN (\(DumpHeader.monitoringFunctions)) OR proname IN ('lo_creat', 'lo_create', 'lo_from_bytea')))
             """
@@ -69,6 +75,9 @@ package struct ImportCheck {
     }
 
     private func reason(against entry: DumpEntry) -> String? {
+        if self.findings.revoked?.contains(where: entry.isGrant(on:)) == true {
+            return "only a superuser can revoke an extension's function"
+        }
         guard entry.isGrantInCatalog else { return self.findings.reasons[entry.object] }
         return entry.isGrant(onOneOf: self.findings.functions) ? nil : "only a superuser can grant or revoke that"
     }

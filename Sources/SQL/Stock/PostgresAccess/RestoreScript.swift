@@ -147,6 +147,8 @@ package struct RestoreScript {
         LOOP
           EXECUTE format('GRANT %s ON SCHEMA %I TO \(Role.restoreGroup)', item.privilege, item.nspname);
         END LOOP;
+        FOR item IN SELECT fdwname FROM pg_foreign_data_wrapper WHERE has_foreign_data_wrapper_privilege('\(Role.owner)', oid, 'USAGE')
+        LOOP EXECUTE format('GRANT USAGE ON FOREIGN DATA WRAPPER %I TO \(Role.restoreGroup)', item.fdwname); END LOOP;
         ALTER DEFAULT PRIVILEGES FOR ROLE \(Role.restorer) GRANT ALL ON SCHEMAS TO \(Role.restoreGroup);
         FOR item IN SELECT unnest(extconfig)::regclass AS name FROM pg_extension LOOP
           EXECUTE format('GRANT SELECT, INSERT, UPDATE ON %s TO \(Role.restorer)', item.name);

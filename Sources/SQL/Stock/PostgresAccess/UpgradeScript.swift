@@ -13,12 +13,20 @@ package enum UpgradeScript {
           WHERE relkind = 'r' AND relpersistence = 'u'
         """
 
+    /// `pg_upgrade` gives all extensions to the superuser, but keeps the roles' numbers. Each row gives one back.
+    package static let extensionOwners: String = """
+        SELECT format('WITH owned AS (UPDATE pg_extension SET extowner = r.oid FROM pg_authid r WHERE r.oid = %s AND extname = %L
+          RETURNING pg_extension.tableoid AS class, pg_extension.oid AS id, r.tableoid AS roles, extowner)
+          INSERT INTO pg_shdepend SELECT d.oid, class, id, 0, roles, extowner, ''o'' FROM owned, pg_database d
+          WHERE datname = current_database();', extowner, extname) FROM pg_extension WHERE extowner >= 16384
+        """
+
     /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
-    package static func completion(from version: Int) -> String {
+    package static func completion(from version: Int, owners: [String]) -> String {
         """
         SET search_path = pg_catalog, pg_temp;
-        COMMENT ON ROLE \(Role.superuser) IS NULL;
-        DO $$ DECLARE item record; BEGIN
+        COMMENT ON ROLE \(Role.superuser) IS NULL; \(owners.joined(separator: " "))
+        DO $$ DECLARE item record; lent regprocedure[]; BEGIN
           \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "")
         END $$
         """
@@ -26,6 +34,12 @@ package enum UpgradeScript {
 
     /// The new programs may bring another ICU. From version 18 on, text search and trigrams follow the database's ICU locale.
     private static let collations = """
+        -- From version 17 on, an index's functions find nothing outside the catalog unless they have a path of their own.
+        lent := ARRAY(SELECT DISTINCT p.oid FROM pg_depend JOIN pg_index ON (classid, objid) = ('pg_class'::regclass, indexrelid)
+          JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid) WHERE coalesce(proconfig::text, '') !~ 'search_path='
+          AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner));
+        FOR item IN SELECT unnest(lent) AS name
+        LOOP EXECUTE format('ALTER FUNCTION %s SET search_path = "$user", public', item.name); END LOOP;
         FOR item IN
           WITH here AS (SELECT * FROM pg_database WHERE datname = current_database()),
           changed AS (SELECT oid FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
@@ -36,6 +50,7 @@ package enum UpgradeScript {
             -- The catalog's own collations have forgotten their old versions.
             OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = ANY (indcollation) AND collprovider = 'i'))
         LOOP EXECUTE format('REINDEX INDEX %s', item.name); END LOOP;
+        FOR item IN SELECT unnest(lent) AS name LOOP EXECUTE format('ALTER FUNCTION %s RESET search_path', item.name); END LOOP;
         FOR item IN SELECT oid::regcollation AS name FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
         LOOP EXECUTE format('ALTER COLLATION %s REFRESH VERSION', item.name); END LOOP;
         EXECUTE format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database());

@@ -197,8 +197,7 @@ final class Agent {
         case .convert:
             let conversion = try Conversion(upgrade, of: self.space)
             try self.rebuild("converting to PostgreSQL \(upgrade.to)") {
-                server.shutDown(keepWaiting)
-                try conversion.convert()
+                try conversion.convert { server.shutDown(keepWaiting) }
             }
             self.convertedFor = upgrade.number
         case .adopt: try server.replaceData(with: CopyDirectory.stagingName + "/data", keepWaiting)

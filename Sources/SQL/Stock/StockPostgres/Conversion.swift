@@ -62,7 +62,7 @@ struct Conversion {
         try self.run("pg_dump", source + ["--schema-only", "--format=custom", "--file=schema", "--", self.space.name])
         let options = "\(self.serverOptions(for: "postgresql.conf")) -b -p \(Self.port.new) -c fsync=off"
         try self.run("pg_ctl", ["start", "-D", Self.data, "--log=server.log", "-o", options])
-        try self.run("psql", target + ["--no-psqlrc", "--file=roles"])
+        try self.run("psql", target + ["--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--file=roles"])
         let lines = try self.run("pg_restore", target + ["--create", "schema"], accepting: 0...1)
         let starts = lines.indices.filter { lines[$0].hasPrefix("pg_restore: error: ") }
         return zip(starts, starts.dropFirst() + [lines.count]).compactMap { start, end in
@@ -77,11 +77,15 @@ struct Conversion {
         }
     }
 
-    /// The old server has been shut down.
-    func convert() throws {
+    /// - Parameter shutDown: stops the old server.
+    func convert(shutDown: () -> Void) throws {
+        let owners = try AdminSession(self.space.directory.connect(), in: self.space).rows(
+            of: UpgradeScript.extensionOwners
+        ).compactMap(\.first)
+        shutDown()
         close(try self.space.directory.lock(self.isWanted))
         try self.runUpgrade(["--old-port=\(Self.port.old)"])
-        try self.runAlone(UpgradeScript.completion(from: self.upgrade.from), in: self.space.name)
+        try self.runAlone(UpgradeScript.completion(from: self.upgrade.from, owners: owners), in: self.space.name)
     }
 
     // MARK: The programs
@@ -114,7 +118,7 @@ struct Conversion {
         let output = Array(lines("tool.log").reversed().prefix { !$0.hasSuffix(" ok") }.reversed())
         let files = output.flatMap { $0.fields("\"") }.compactMap { $0.removing(prefix: Self.home + "/") }
         let details = files.flatMap { file in
-            lines(file).filter { file.hasSuffix(".txt") || $0.contains("ERROR") || $0.contains("FATAL") }
+            lines(file).filter { file.hasSuffix(".txt") || $0.contains("ERROR:") || $0.contains("FATAL") }
         }
         return (details.isEmpty ? output : Array(output.prefix(1)) + details).flatMap { $0.fields(" ") }.joined(
             separator: " ")

@@ -36,6 +36,8 @@ extension LocalServer {
     /// The server stops first: it must not acknowledge WAL that the clone will lack.
     func clone(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         self.kill()
+        self.space.shared.quietly { $0.clonedBytes = 0 }
+        defer { self.space.shared.quietly { $0.clonedBytes = nil } }
         var hasRoom = true
         func mayGoOn() -> Bool {
             hasRoom = !self.directory.budget.isCritical

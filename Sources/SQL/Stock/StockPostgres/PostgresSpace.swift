@@ -22,6 +22,8 @@ final class PostgresSpace: Sendable {
         var isConfiguring = false
         /// An `UpgradeCheck` has the staging directory.
         var isChecking = false
+        /// Nil unless a clone is under way.
+        var clonedBytes: Int?
         /// Of the `PlannedHandover` that this node is preparing.
         var plannedSuccessor: Int?
         var scrubs = (asked: 0, done: 0)

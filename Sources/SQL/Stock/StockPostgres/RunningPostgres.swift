@@ -235,6 +235,7 @@ final class RunningPostgres {
         state.isServing = record.isServing(with: available)
         let recovering = record.isStoppedForUpgrade ? [] : record.holders.filter { !record.isInService($0) }
         state.recovering = recovering.map { NodeID(UInt32(clamping: $0)) }
+        state.clonedBytes = shared.clonedBytes.map { $0...max($0, record.nodes[record.primary]?.bytes ?? 0) }
         state.losses = record.losses.map { loss in
             let folder = CopyDirectory.quarantine(of: loss.ended.term)
             return WALLoss(

@@ -81,6 +81,7 @@ final class Uplink: Sendable {
                 try stream.primarySent(bytes)
                 guard self.isClone else { return }
                 unpaid += bytes.count
+                space.shared.quietly { $0.clonedBytes? += bytes.count }
                 if unpaid >= Self.turnBytes {
                     Self.awaitTurn(for: exchange(&unpaid, with: 0), from: record.primary, space)
                 }

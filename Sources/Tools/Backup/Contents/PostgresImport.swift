@@ -53,7 +53,7 @@ package struct PostgresImport {
         SET default_transaction_read_only = on;
         """
 
-    private let source: String
+    private var source: String
     private let contents: PostgresContents
 
     package init(from source: String, into name: String, of cluster: ClusterClient) {
@@ -63,6 +63,20 @@ package struct PostgresImport {
 
     /// There are no problems if the tables are analyzed, and have as many rows as on the old server.
     package func run(skipping skips: [String]) throws -> (Outcome, problems: [String]) {
+        try self.asOperator().copy(skipping: skips)
+    }
+
+    /// If the server is a space, its nodes' password reads other users' tables only under the operator's name.
+    private func asOperator() throws -> PostgresImport {
+        let query = "SELECT 1 FROM pg_roles WHERE rolname = '\(Role.operators)' AND session_user = '\(Role.owner)'"
+        guard try !self.ask(query).isEmpty else { return self }
+        var renamed = self
+        let isURL = ["postgres://", "postgresql://"].contains(where: self.source.hasPrefix)
+        renamed.source += (!isURL ? " " : self.source.contains("?") ? "&" : "?") + "user=\(Role.operators)"
+        return (try? renamed.ask(Self.roleQuery))?.isEmpty == false ? renamed : self
+    }
+
+    private func copy(skipping skips: [String]) throws -> (Outcome, problems: [String]) {
         let header = try self.ask(DumpHeader.query())
         let summary: Summary = try Self.decoded(header)
         let options = [
