@@ -35,7 +35,11 @@ extension Replica {
             self.sendEmpty(to: at, into: &effects)
         case .replicate:
             while self.maySendEntries(to: at) {
-                if self.configuration.pacesBacklog, self.peers[at].next <= self.agreedIndex {
+                // New entries too, if the link carries less than is written: they would queue up before other groups' messages.
+                let isOutrun =
+                    self.peers[at].inflightBytes > self.configuration.maxAppendBytes / 4
+                    && self.peers[at].inflight.first?.last ?? .max <= self.agreedIndex
+                if self.configuration.pacesBacklog, isOutrun || self.peers[at].next <= self.agreedIndex {
                     effects.backlogs.append(self.peers[at].member)
                     break
                 }

@@ -200,9 +200,12 @@ extension RedisConnection {
             bytes.withUnsafeBytes { CommandCoding.append($0, into: &command) }
         }
         for operation in operations { operation.withUnsafeBytes { CommandCoding.append($0, into: &command) } }
+        // A client that was just woken may be changing a watched key. The log keeps their order.
+        let mayOvertake = !self.watched.isEmpty && self.server.spaces[self.space]?.waiting.clients.isEmpty == false
         self.watched.removeAll()
         let isRead =
-            command.withUnsafeBytes(CommandTable.onlyReads) && self.server.backend?.supports(.readTransactions) == true
+            !mayOvertake && command.withUnsafeBytes(CommandTable.onlyReads)
+            && self.server.backend?.supports(.readTransactions) == true
         if operations.count < transaction.commands.count {
             self.mixed = transaction.commands
             self.submit(isRead ? .read : .write, command, .mixedTransaction)

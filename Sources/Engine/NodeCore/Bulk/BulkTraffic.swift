@@ -166,7 +166,11 @@ package final class BulkTraffic {
                 let transfer = group.outgoing.first { $0.to == peer.member }
                 let index = transfer?.mark.index ?? group.replica.matchIndex(of: peer.member)
                 groups += 1
-                bytes += (transfer?.bytesLeft ?? 0) + group.replica.estimatedBytes(after: index)
+                bytes += transfer?.bytesLeft ?? 0
+                // The log will not go at the snapshot's limited rate.
+                if transfer == nil || self.core.configuration.maxRebuildRate == nil {
+                    bytes += group.replica.estimatedBytes(after: index)
+                }
                 if transfer?.offset ?? 0 > 0, index < group.replica.log.baseIndex { hasLostLog = true }
             }
             link.gauge.sample(groups: groups, bytesLeft: bytes, hasLostLog: hasLostLog, now: self.core.now)

@@ -50,7 +50,7 @@ extension LocalServer {
 
     private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         try self.replaceData(keepWaiting) {
-            let uplink = try Uplink(self.space, .direct, record, isClone: true)
+            let uplink = try Uplink(self.space, .direct, record, isPaced: !record.isStoppedForUpgrade)
             defer { uplink.close() }
             // It verifies the primary's checksums as it reads.
             let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]

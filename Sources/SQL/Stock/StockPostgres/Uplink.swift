@@ -17,11 +17,11 @@ final class Uplink: Sendable {
     let term: Int
     let purpose: TunnelRequest.Purpose
     let connectionString: String
-    private let isClone: Bool
+    private let isPaced: Bool
     private let listener: Int32
     private let state = Watched((isOpen: true, progress: StandbyProgress()))
 
-    init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord, isClone: Bool = false)
+    init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord, isPaced: Bool = false)
         throws
     {
         let path = "\(space.directory.path)/.s.PGSQL.\(Self.port)"
@@ -29,7 +29,7 @@ final class Uplink: Sendable {
         let listener = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         self.term = record.term
         self.purpose = purpose
-        self.isClone = isClone
+        self.isPaced = isPaced
         self.listener = listener
         self.connectionString =
             "host=\(ChildProcess.home) port=\(Self.port) dbname=postgres user=\(Role.superuser) "
@@ -79,9 +79,9 @@ final class Uplink: Sendable {
             var unpaid = 0
             relay.onReply = { bytes in
                 try stream.primarySent(bytes)
-                guard self.isClone else { return }
+                if self.purpose == .direct { space.shared.quietly { $0.clonedBytes? += bytes.count } }
+                guard self.isPaced else { return }
                 unpaid += bytes.count
-                space.shared.quietly { $0.clonedBytes? += bytes.count }
                 if unpaid >= Self.turnBytes {
                     Self.awaitTurn(for: exchange(&unpaid, with: 0), from: record.primary, space)
                 }
