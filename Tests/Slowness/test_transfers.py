@@ -34,6 +34,20 @@ def test_a_rebuild_keeps_its_rate_and_shows_the_time_left(tmp_path):
         assert time.monotonic() - began > 10
 
 
+def test_the_rate_does_not_hold_up_a_copy_that_writes_wait_for(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT, ["--rebuild-rate", "100kb", "--checkpoint-bytes", "1mb"]) as cluster:
+        cluster.start(*NODES)
+        cluster.stop(3)
+        cache = redis.Redis(HOST, cluster.port(1, "redis"), socket_timeout=60)
+        for number in range(200):
+            cache.set(number, os.urandom(100 << 10))
+        cluster.start(3, waits=False)
+        eventually("the rebuild", lambda: "catch_up" in cluster.ask("status")["nodes"][2])
+        cluster.kill(2)
+        assert cache.execute_command("SET", "key", 1)
+
+
+@pytest.mark.long
 def test_a_new_bucket_wakes_no_other(tmp_path):
     def wakeups():
         tasks = Path(f"/proc/{cluster.pid(1)}/task").glob("*/io")

@@ -26,6 +26,8 @@ package struct BulkAccount {
         let since: Instant
     }
 
+    /// The protection of work that clients wait for. No rate limits it.
+    package static let urgent: Int = -1
     package static let smallestPiece: Int = BulkWindow.sizes.lowerBound
     private static let largestPiece: Int = 1 << 20
     /// Beyond these, only the snapshot of a less protected space begins.
@@ -85,11 +87,12 @@ package struct BulkAccount {
         let bar = self.running.values.sorted().dropFirst(Self.snapshotsAtOnce - 1).first ?? .max
         var best: (work: Work, claim: Claim)?
         for (work, claim) in self.claims {
+            let isPaid = now >= self.paidUntil || claim.protection == Self.urgent
             let mayGo =
                 switch work {
                 case .log: true
-                case .fetch: now >= self.paidUntil
-                case .snapshot: now >= self.paidUntil && (claim.protection < bar || self.running[work] != nil)
+                case .fetch: isPaid
+                case .snapshot: isPaid && (claim.protection < bar || self.running[work] != nil)
                 }
             if mayGo, best.map({ rank(work, claim) < rank($0.work, $0.claim) }) ?? true { best = (work, claim) }
         }
@@ -97,7 +100,7 @@ package struct BulkAccount {
         var (piece, bytes) = (min(self.window.bytes, Self.largestPiece), claim.bytes)
         switch work {
         case .log: break
-        case .fetch: self.pay(for: bytes, now: now)
+        case .fetch: if claim.protection != Self.urgent { self.pay(for: bytes, now: now) }
         case .snapshot:
             piece = max(Self.smallestPiece, min(piece, (self.maxRate ?? .max) / 8))
             bytes = min(bytes, piece)
@@ -145,7 +148,7 @@ package struct BulkAccount {
         self.granted[work] = nil
         self.unmarked += bytes
         self.usedAt = now
-        if case .snapshot = work { self.pay(for: bytes, now: now) }
+        if case .snapshot = work, self.running[work] != Self.urgent { self.pay(for: bytes, now: now) }
     }
 
     /// A question to send behind the bytes. The connection keeps its order, so the answer says that they have arrived.

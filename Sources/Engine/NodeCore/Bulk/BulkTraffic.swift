@@ -38,7 +38,11 @@ package final class BulkTraffic {
 
     /// The copies that a group has without that node's. All groups depend on the catalog.
     private func protection(of id: GroupID, without node: NodeID) -> Int {
-        id == .system ? -1 : self.core.members(of: id).voters.count { $0.node != node && self.core.isUp($0.node) }
+        if self.core.configuration.maxRebuildRate != nil, self.core.groups[id].map(self.core.awaitsCopy) == true {
+            return BulkAccount.urgent
+        }
+        return id == .system
+            ? BulkAccount.urgent : self.core.members(of: id).voters.count { $0.node != node && self.core.isUp($0.node) }
     }
 
     /// Whether this node or that peer is in a large transfer with anybody. Their link may share its line.

@@ -19,6 +19,18 @@ extension NodeCore {
         group.shortSince.map { self.now - $0 >= Self.patienceForCopies } ?? false
     }
 
+    /// A copy is away, and the one that would make up for it is behind or cannot write. Writes wait meanwhile.
+    func awaitsCopy(_ group: Group) -> Bool {
+        let members = group.replica.membership
+        guard members.voters.contains(where: self.isAway) else { return false }
+        func isAble(_ member: MemberID) -> Bool {
+            guard member != self.configuration.me else { return self.disk.isWell && group.incoming == nil }
+            return !self.isAway(member) && !group.replica.isBehind(member) && !group.replica.cannotWrite(member)
+        }
+        guard let record = self.catalog.records.ofAppointed(group.id) else { return !Quorum.decides(members, isAble) }
+        return record.counting.count(where: isAble) < record.minCopies
+    }
+
     private func isShort(_ group: Entrance) -> Bool {
         guard let record = self.catalog.records.ofAppointed(group.id) else {
             let needed = Int(self.catalog.spaces[group.id]?.minCopies ?? 0)

@@ -98,7 +98,7 @@ extension NodeCore {
             return entrance.isOutOfReach || !self.identity.isProven
                 || self.isolation.since != nil && !self.canDecide(entrance)
                 || !(hasLeader ?? (entrance.servedBy != nil)) || self.lacksCopies(entrance) || self.lacksDisks(entrance)
-                || !(entrance.copy?.hasState ?? true)
+                || !(entrance.copy?.hasState ?? true) || entrance.copy.map(self.awaitsCopy) == true
         }
     }
 }

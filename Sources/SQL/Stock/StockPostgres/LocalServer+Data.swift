@@ -50,7 +50,8 @@ extension LocalServer {
 
     private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         try self.replaceData(keepWaiting) {
-            let uplink = try Uplink(self.space, .direct, record, isPaced: !record.isStoppedForUpgrade)
+            // A space that does not serve yet may be waiting for this clone.
+            let uplink = try Uplink(self.space, .direct, record, isPaced: record.phase == .serving)
             defer { uplink.close() }
             // It verifies the primary's checksums as it reads.
             let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]
