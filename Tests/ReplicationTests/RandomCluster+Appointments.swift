@@ -41,7 +41,11 @@ extension TestMember {
 extension RandomCluster {
     /// One may stay dead for good where enough others count.
     var mayLoseOne: Bool {
-        guard let record = self.authority?.record else { return true }
+        guard var record = self.authority?.record else { return true }
+        // A dismissal that is on its way takes effect after its primary has died.
+        for request in self.authority!.requests where !request.isDone {
+            if case .dismiss = request.change { _ = record.apply(request.change, madeOf: request.version) }
+        }
         return record.counting.count > 1
     }
 

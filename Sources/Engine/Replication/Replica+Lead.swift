@@ -123,6 +123,13 @@ extension Replica {
             guard waits, now >= self.peers[at].silentSince + resendAfter else { continue }
             guard self.peers[at].isProbing else {
                 // The link or the peer's disk may be slow. An empty append follows them, which the peer rejects if they are lost.
+                // One whose log is full acknowledges only entries, so the second question repeats the last of them.
+                let peer = self.peers[at]
+                if peer.askedAt > peer.lastProgress, peer.round >= peer.roundSent,
+                    peer.next - 1 == peer.inflight.last?.last, peer.next - 1 > max(peer.match, self.log.baseIndex)
+                {
+                    self.peers[at].next -= 1
+                }
                 self.peers[at].askedAt = now
                 self.round += 1
                 continue
