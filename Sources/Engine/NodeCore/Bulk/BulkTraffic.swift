@@ -85,7 +85,7 @@ package final class BulkTraffic {
     func takeAnswer(_ number: UInt64, from peer: Peer) -> Bool {
         guard number & Self.markerBit != 0 else { return false }
         self.link(to: peer.member.node).outgoing.answered(
-            marker: number ^ Self.markerBit, roundTrip: peer.awaited.roundTrip.estimate, now: self.core.now)
+            marker: number ^ Self.markerBit, roundTrip: peer.link.fastest, now: self.core.now)
         return true
     }
 
@@ -142,7 +142,7 @@ package final class BulkTraffic {
     package func endFetch(_ ticket: UInt64, from node: NodeID, isTimed: Bool) {
         let link = self.link(to: node)
         if isTimed, let at = self.core.place(ofPeer: node) {
-            let roundTrip = self.core.peers[at].awaited.roundTrip.estimate
+            let roundTrip = self.core.peers[at].link.fastest
             link.incoming.fetched(.fetch(ticket), roundTrip: roundTrip, now: self.core.now)
         }
         link.incoming.end(.fetch(ticket))

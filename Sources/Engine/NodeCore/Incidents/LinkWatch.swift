@@ -3,7 +3,7 @@ package import Replication
 
 /// Symptoms of the link to a peer that its heartbeats do not show. They are recorded, and decide nothing.
 struct LinkWatch {
-    private var fastest = Nanoseconds.max
+    private(set) var fastest = Nanoseconds.max
     private(set) var isSlow = false
     /// When either core last stood still, or the peer was unreachable. Both would explain a symptom better than the link does.
     private var excusedAt = Instant(nanoseconds: 0)
