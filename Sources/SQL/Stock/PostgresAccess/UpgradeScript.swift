@@ -18,7 +18,7 @@ package enum UpgradeScript {
         SELECT format('WITH owned AS (UPDATE pg_extension SET extowner = r.oid FROM pg_authid r WHERE r.oid = %s AND extname = %L
           RETURNING pg_extension.tableoid AS class, pg_extension.oid AS id, r.tableoid AS roles, extowner)
           INSERT INTO pg_shdepend SELECT d.oid, class, id, 0, roles, extowner, ''o'' FROM owned, pg_database d
-          WHERE datname = current_database();', extowner, extname) FROM pg_extension WHERE extowner >= 16384
+          WHERE datname = current_database();', extowner, extname) FROM pg_extension WHERE extowner <> '\(Role.superuser)'::regrole
         """
 
     /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
