@@ -64,7 +64,6 @@ def test_a_new_bucket_wakes_no_other(tmp_path):
         cluster.start(*NODES)
         s3 = s3_client(cluster.port(1, "s3"), cluster.ask("files", "env"))
         costs = [cost(range(first, first + 10)) for first in range(0, 100, 10)]
-        print(costs)
         assert min(costs[-3:]) < 2 * costs[0]
 
 
