@@ -25,8 +25,8 @@ def space(cluster):
 def test_reads_and_logins_pass_an_index_until_its_transaction_ends(space, ending, idle_seconds):
     def passes():
         a, b, c = space.roles()
-        # The node's probe then has no reason to commit for 3 s.
-        space.run("select pg_current_xact_id()")
+        # The node's probe then has no reason to commit for 3 s. Only a commit that writes is replicated at once.
+        space.run("comment on table item is 'busy'")
         with (
             # On a slow machine it commits before the index, or after 10 s without standbys. Replies then wait, and fail.
             suppress(psycopg.OperationalError),
