@@ -169,7 +169,7 @@ extension TraceEvent {
     }
 }
 
-/// The events of a run: a hash over all of them, and the last ones in full.
+/// The events of a run: a hash over all of them and over all that the cores put out, and the last ones in full.
 struct Trace {
     private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
     private var recent: Ring
@@ -212,7 +212,7 @@ struct Trace {
         if !event.kind.isRoutine { self.remarkable.add(event) }
     }
 
-    private mutating func mix(_ word: UInt64) {
+    mutating func mix(_ word: UInt64) {
         self.hash = (self.hash ^ word) &* 0x9e37_79b9_7f4a_7c15
         self.hash ^= self.hash >> 29
     }

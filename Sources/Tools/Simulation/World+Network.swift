@@ -302,6 +302,7 @@ extension World {
         for peer in node.peers.indices where !node.peers[peer].outbox.isEmpty {
             var bytes: [UInt8] = []
             swap(&bytes, &node.peers[peer].outbox)
+            self.trace.mix(bytes)
             guard let link = node.peers[peer].link else { continue }
             self.send(.bytes(bytes), link, from: link.end(of: node.index))
         }

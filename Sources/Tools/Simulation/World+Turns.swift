@@ -87,6 +87,7 @@ extension World {
                 .turn, node, UInt64(core.effects.records.count) << 32 | UInt64(core.effects.messages.count),
                 UInt64(core.effects.replies.count))
         }
+        self.trace.mix(core.effects)
         try self.invariants.note(records: core.effects.records, node: node)
         self.noteWritten(core.effects.records)
         self.trial?.turned(core)
