@@ -16,13 +16,15 @@ struct Filling {
     private var compacted: [(member: MemberID, through: LogIndex)] = []
     /// Rounds through all stretches since something came.
     private(set) var fruitlessRounds = 0
+    /// How long messages wait on the link to the member that was asked.
+    var queueing: Nanoseconds = 0
 
     /// An answer that stays away for so long is not waited for.
     static let patience = Nanoseconds.seconds(1)
     static let pause = Nanoseconds.milliseconds(300)
 
     var deadline: Instant {
-        if let asked { return asked.at + Self.patience }
+        if let asked { return asked.at + Self.patience + self.queueing }
         return self.pausedUntil
     }
 
@@ -35,13 +37,13 @@ struct Filling {
 
     mutating func next(of members: [MemberID], now: Instant) -> Step {
         if let asked {
-            guard now >= asked.at + Self.patience else { return .wait }
+            guard now >= asked.at + Self.patience + self.queueing else { return .wait }
             self.asked = nil
         }
         guard now >= self.pausedUntil else { return .wait }
         for member in members.sorted() where !self.tried.contains(member) {
             self.tried.append(member)
-            self.asked = (member, now)
+            (self.asked, self.queueing) = ((member, now), 0)
             return .ask(member)
         }
         return .endOfStretch
@@ -143,6 +145,11 @@ extension Replica {
 
     /// It was asked for its snapshot: next time it is another's turn, where there is one.
     public mutating func snapshotAsked(of member: MemberID) { self.filling.snapshotAsked(of: member) }
+
+    /// An answer that is on its way over a narrow link is waited for, or each repetition would delay the next answer.
+    package mutating func awaitFilling(behind queueing: (NodeID) -> Nanoseconds) {
+        self.filling.queueing = self.filling.asked.map { queueing($0.member.node) } ?? 0
+    }
 
     /// All within reach were asked, more than once, and nobody had what is missing.
     public var isFillingFruitless: Bool { !self.log.isWhole && self.filling.fruitlessRounds >= 3 }
