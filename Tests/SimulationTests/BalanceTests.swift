@@ -12,7 +12,8 @@ import Testing
     private func start() throws {
         self.cluster.balance = BalanceRules(patience: .seconds(1))
         self.cluster.start(1, 2, 3)
-        try #require(self.cluster.run(.seconds(5)) { self.cluster.isReady(1, 2, 3) && self.core.mayBalance })
+        try #require(
+            self.cluster.run(.seconds(5)) { self.cluster.isReady(1, 2, 3) && self.core.control.balancer.mayBalance })
         for number in 1...5 {
             var wish = SpaceTable.Wish(name: "s\(number)", kind: .cache, members: self.cluster.founders)
             wish.isPlaced = true
@@ -55,15 +56,15 @@ import Testing
         (wish.isPlaced, wish.copies, wish.shards) = (true, 3, 8)
         self.submit(.create(wish))
         self.cluster.run(.seconds(2))
-        let leaders = self.core.spaces.filter { $0.shard != nil }.compactMap { self.core.status(of: $0).leader }
+        let leaders = self.core.spaces.filter { $0.shard != nil }.compactMap { self.core.table.status(of: $0).leader }
         #expect(leaders.count == 8 && Set(leaders).count == 4)
     }
 
     @Test func anOperatorsTransferHoldsWhileThatNodeLeads() throws {
         try self.start()
         for space in self.core.spaces {
-            self.submit(try #require(self.core.hold(space.group.id, at: NodeID(2))))
-            _ = self.core.transfer(space.group.id, to: NodeID(2))
+            self.submit(try #require(self.core.control.balancer.hold(space.group.id, at: NodeID(2))))
+            _ = self.core.table.transfer(space.group.id, to: NodeID(2))
         }
         self.cluster.run(.seconds(5))
         #expect(self.leads == [0, 6, 0])
@@ -75,7 +76,7 @@ import Testing
         self.cluster.clockOffset[2] = 60_000_000_000
         try self.start()
         self.cluster.run(.seconds(8))
-        #expect(self.leads == [3, 0, 3] && self.core.pendingBalance.isSettled)
+        #expect(self.leads == [3, 0, 3] && self.core.control.balancer.pendingBalance.isSettled)
     }
 
     @Test func copiesMoveToANewNodeOnlyInTheModeOn() throws {
@@ -97,7 +98,8 @@ import Testing
         self.cluster.reach = [[1, 2, 3, 4]]
         self.cluster.join(4, by: 1)
         self.cluster.run(.seconds(4))
-        let space = try #require(self.core.spaces.dropFirst().first { self.core.status(of: $0).leader == NodeID(3) })
+        let space = try #require(
+            self.core.spaces.dropFirst().first { self.core.table.status(of: $0).leader == NodeID(3) })
         let (group, wanted) = (try #require(self.core.groups[space.group.id]), [NodeID(1), NodeID(2), NodeID(4)])
         let before = group.replica.lastIndex
         self.submit(.place([PlacementChange(group.id, madeOf: space.placement!.version, .want(wanted, resting: []))]))

@@ -68,10 +68,10 @@ import Testing
             cluster.run(.seconds(1))
             #expect(self.checkpoints(cluster, on: leader) == 1, "block \(block)")
         }
-        let version = cluster.cores[leader]!.namedSnapshotsVersion
+        let version = cluster.cores[leader]!.state.checkpoints.namedSnapshotsVersion
         cluster.run(.seconds(6))
         #expect(self.checkpoints(cluster, on: leader) == 2)
-        #expect(cluster.cores[leader]!.namedSnapshotsVersion == version)
+        #expect(cluster.cores[leader]!.state.checkpoints.namedSnapshotsVersion == version)
         cluster.onTheWay = { $1 }
         cluster.find(
             .journal(
@@ -80,7 +80,7 @@ import Testing
                     places: [JournalRot(block: 3, sequence: 9, ranges: [], text: "bad")])), on: follower)
         cluster.idle(.seconds(100))
         #expect(self.checkpoints(cluster, on: leader) == 3)
-        #expect(cluster.cores[leader]!.namedSnapshotsVersion > version)
+        #expect(cluster.cores[leader]!.state.checkpoints.namedSnapshotsVersion > version)
     }
 
     /// Else it takes a quarter of the interval: two minutes and a half.
@@ -94,7 +94,7 @@ import Testing
         let core = cluster.cores[leader]!
         let index = core.appliedIndex(of: .default)!
         func isThere() -> Bool {
-            if case .ready(let mark) = core.snapshot(of: .default, holding: index) {
+            if case .ready(let mark) = core.state.checkpoints.snapshot(of: .default, holding: index) {
                 mark.index >= index
             } else {
                 false
@@ -103,7 +103,7 @@ import Testing
         #expect(!isThere())
         #expect(cluster.run(.seconds(15), until: isThere))
         #expect(self.checkpoints(cluster, on: leader) == 1, "asked for again and again, taken once")
-        if case .gone = core.snapshot(of: GroupID(rawValue: 99), holding: index) {
+        if case .gone = core.state.checkpoints.snapshot(of: GroupID(rawValue: 99), holding: index) {
         } else {
             Issue.record("there is no such group")
         }
@@ -184,7 +184,7 @@ import Testing
             cluster.failsSnapshots.insert(node)
             let core = cluster.cores[node]!
             core.begin(now: cluster.now, wall: WallTime(nanoseconds: cluster.now.nanoseconds))
-            core.snapshotRotten(.default, index: mark.index, reason: "bad")
+            core.state.healer.snapshotRotten(.default, index: mark.index, reason: "bad")
         }
         var answers = 0
         cluster.onTheWay = {

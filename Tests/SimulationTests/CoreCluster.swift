@@ -132,7 +132,7 @@ final class CoreCluster {
             configuration, recovered: disk.groups, detector: FailureDetector(.init()), now: self.now)
         let core = self.cores[node]!
         core.begin(now: self.now, wall: self.wall(node))
-        for (group, mark, number) in core.snapshotsToLoad {
+        for (group, mark, number) in core.state.loader.snapshotsToLoad {
             self.perform(.load(group, mark, number: number), node, core)
         }
     }
@@ -202,7 +202,7 @@ final class CoreCluster {
             guard let core = self.cores[node] else { continue }
             core.begin(now: self.now, wall: self.wall(node))
             core.peerDisconnected(NodeID(other))
-            if isRefused { core.peerRefused(NodeID(other)) }
+            if isRefused { core.peerWatch.peerRefused(NodeID(other)) }
         }
     }
 
@@ -235,9 +235,9 @@ final class CoreCluster {
                 core.begin(now: self.now, wall: self.wall(node))
                 for link in self.links where link.contains(node) {
                     let other = link[0] == node ? link[1] : link[0]
-                    core.heard(NodeID(other), self.cores[other]!.beat(to: NodeID(node)), at: self.now)
+                    core.peerWatch.heard(NodeID(other), self.cores[other]!.beat(to: NodeID(node)), at: self.now)
                 }
-                core.judgeSilence()
+                core.peerWatch.judgeSilence()
                 core.tick()
                 self.turn(node)
                 if self.leaving.contains(node), core.isStopped { self.stop(node) }
@@ -268,7 +268,7 @@ final class CoreCluster {
     /// Whoever knows where the other is sends it beats.
     private func introduce(_ a: UInt32, _ b: UInt32) {
         for (node, other) in [(a, b), (b, a)] where self.cores[other]!.isKnown(NodeID(node)) {
-            self.cores[node]!.discover(self.disks[other]!.member)
+            self.cores[node]!.proof.discover(self.disks[other]!.member)
         }
     }
 
@@ -348,15 +348,15 @@ final class CoreCluster {
         if let write = core.effects.peerRuns { self.heldRuns[node] = write }
         if !self.stalledRuns.contains(node), let (bytes, version) = self.heldRuns.removeValue(forKey: node) {
             self.disks[node]!.peerRuns = try! PeerRuns(file: bytes)
-            core.peerRunsDurable(version)
+            core.proof.peerRunsDurable(version)
         }
         if let (bytes, number) = core.effects.openIncidents {
             self.incidentWrites.append((node, number))
             if self.failsIncidents.contains(node) {
-                core.openIncidentsFailed(number)
+                core.reporter.openIncidentsFailed(number)
             } else {
                 self.disks[node]!.openIncidents = bytes
-                core.openIncidentsDurable(number)
+                core.reporter.openIncidentsDurable(number)
             }
         }
         for (to, message) in core.effects.messages

@@ -15,7 +15,7 @@ import Testing
     private func start(_ memory: Int...) {
         for (node, size) in zip(UInt32(1)..., memory) { self.cluster.maxMemory[node] = size << 10 }
         self.cluster.start(1, 2, 3)
-        #expect(self.cluster.run(.seconds(20)) { self.cluster.cores.values.allSatisfy(\.mayLimitSpaces) })
+        #expect(self.cluster.run(.seconds(20)) { self.cluster.cores.values.allSatisfy(\.memory.mayLimitSpaces) })
         let wish = SpaceTable.Wish(name: "other", kind: .cache, members: self.cluster.founders)
         self.cluster.submit(.write, 1, CatalogCommand.create(wish).encoded(), 100, to: .system)
         #expect(self.cluster.run(.seconds(20)) { self.cluster.leaders(self.other).count == 1 })

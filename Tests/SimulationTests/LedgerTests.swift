@@ -99,11 +99,11 @@ import Testing
     }
 
     @Test func fullDisksHaveTheirRealOutage() throws {
-        for core in self.cluster.cores.values { core.checkedFreeSpace(isExhausted: true) }
+        for core in self.cluster.cores.values { core.disks.checkedFreeSpace(isExhausted: true) }
         for node: UInt32 in 1...2 { self.cluster.cores[node]!.journalFailed(.full, canPromise: true) }
         self.cluster.run(.seconds(10))
         for core in self.cluster.cores.values {
-            core.checkedFreeSpace(isExhausted: false)
+            core.disks.checkedFreeSpace(isExhausted: false)
             core.journalRecovered()
         }
         for fault in try self.faults(3) {

@@ -99,8 +99,8 @@ import Testing
         for _ in 0..<12 { cluster.submit(.write, other, CommandCoding.encode(.getex, [self.bytes("large")]), 2) }
         #expect(cluster.run(.seconds(20)) { cluster.replies[2]?.count == 12 })
         #expect(self.kept(cluster) > 2 << 20)
-        let before = cluster.cores[other]!.namedSnapshotsVersion
-        #expect(cluster.run(.seconds(10)) { cluster.cores[other]!.namedSnapshotsVersion > before })
+        let before = cluster.cores[other]!.state.checkpoints.namedSnapshotsVersion
+        #expect(cluster.run(.seconds(10)) { cluster.cores[other]!.state.checkpoints.namedSnapshotsVersion > before })
         let kept = cluster.cores[other]!.keptReplyBytes(.default)
         #expect(kept > 2 << 20)
         cluster.stop(other)

@@ -66,7 +66,7 @@ import Testing
         let leader = try #require(cluster.cores[1])
         let isDemoted = cluster.run(.seconds(5)) {
             if cluster.voters(1) == cluster.members(1, 2) { return true }
-            _ = leader.setVoting(cluster.member(3), false, in: .default)
+            _ = leader.control.changer.setVoting(cluster.member(3), false, in: .default)
             return false
         }
         #expect(isDemoted)
@@ -83,7 +83,7 @@ import Testing
         #expect(cluster.voters(1) == cluster.members(1, 2), "a lost disk brings no vote")
         let votesAgain = cluster.run(.seconds(5)) {
             if cluster.voters(3) == cluster.members(1, 2, 3) { return true }
-            _ = leader.setVoting(cluster.member(3), true, in: .default)
+            _ = leader.control.changer.setVoting(cluster.member(3), true, in: .default)
             return false
         }
         #expect(votesAgain)
@@ -100,7 +100,7 @@ import Testing
         let isBack = cluster.run(.seconds(20)) {
             if cluster.voters(1) == cluster.members(1, 2, 3), cluster.member(3) != cluster.founders[2] { return true }
             if cluster.member(3) != cluster.founders[2] {
-                isGiven = isGiven || leader.setVoting(cluster.member(3), true, in: .default)
+                isGiven = isGiven || leader.control.changer.setVoting(cluster.member(3), true, in: .default)
             }
             return false
         }

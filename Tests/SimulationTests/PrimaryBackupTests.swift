@@ -47,7 +47,7 @@ import Testing
         cluster.stop(primary)
         #expect(cluster.run(.seconds(4)) { core.isStopped })
         #expect(cluster.replies[1] == ["+OK\r\n"])
-        #expect(core.untoldTails == 0)
+        #expect(core.tails.untoldTails == 0)
     }
 
     /// 1. Two snapshots of the primary wait for the others' word. It applies a write that nobody else gets, and is cut off.
@@ -112,7 +112,7 @@ import Testing
         cluster.run(.seconds(1))
         cluster.disks[primary]!.files[.default] = []
         let index = cluster.disks[primary]!.groups[.default]!.snapshot!.index
-        cluster.cores[primary]!.snapshotRotten(.default, index: index, reason: "it is gone")
+        cluster.cores[primary]!.state.healer.snapshotRotten(.default, index: index, reason: "it is gone")
         (cluster.reach, cluster.onTheWay) = (reach, { $1 })
         #expect(
             cluster.run(.seconds(2)) {

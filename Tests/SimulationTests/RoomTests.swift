@@ -16,7 +16,7 @@ import Testing
         self.cluster.balance = BalanceRules(patience: .seconds(1))
         for (node, size) in zip(UInt32(1)..., memory) { self.cluster.maxMemory[node] = size << 10 }
         self.cluster.start(1, 2, 3, 4)
-        try #require(self.cluster.run(.seconds(10)) { self.core.layout.sites.count == 4 })
+        try #require(self.cluster.run(.seconds(10)) { self.core.table.layout.sites.count == 4 })
         self.submit(.layout(.setMode(.off)))
         for node in UInt32(1)...4 { self.leave(4000, at: node) }
     }
@@ -57,17 +57,17 @@ import Testing
     private func wanted(_ name: String) -> [UInt32]? { self.space(name).placement?.wanted.map(\.rawValue) }
 
     private func warning(draining node: UInt32, _ isDrained: Bool = true) throws -> String {
-        try self.core.plan(.drain(NodeID(node), isDrained)).warning ?? "none"
+        try self.core.control.planner.plan(.drain(NodeID(node), isDrained)).warning ?? "none"
     }
 
     @Test func aNewSpaceGoesAroundFullDisks() throws {
         try self.start()
-        self.cluster.cores[1]!.checkedFreeSpace(isExhausted: true)
+        self.cluster.cores[1]!.disks.checkedFreeSpace(isExhausted: true)
         self.leave(0, at: 3)
         func members(copies: UInt8) throws -> [UInt32] {
             var wish = SpaceTable.Wish(name: "jobs", kind: .cache, members: self.core.nodes)
             wish.copies = copies
-            try self.core.place(&wish)
+            try self.core.control.planner.place(&wish)
             return wish.members.map(\.node.rawValue)
         }
         #expect(try members(copies: 2) == [2, 4])
@@ -81,9 +81,9 @@ import Testing
         #expect(try self.warning(draining: 1) == "none")
         self.leave(300, at: 4)
         #expect(try self.warning(draining: 1).hasPrefix("the disk of node 4 has no room"))
-        #expect(self.core.lackOfRoom(for: SpaceTable.Change(name: "a", copies: 4)) == nil)
+        #expect(self.core.control.planner.lackOfRoom(for: SpaceTable.Change(name: "a", copies: 4)) == nil)
         self.leave(150, at: 4)
-        #expect(self.core.lackOfRoom(for: SpaceTable.Change(name: "a", copies: 4)) != nil)
+        #expect(self.core.control.planner.lackOfRoom(for: SpaceTable.Change(name: "a", copies: 4)) != nil)
     }
 
     /// Both fit into node 4's memory, but neither could take another write.
@@ -92,7 +92,7 @@ import Testing
         self.create("a", on: [1, 2, 3], keys: 95)
         #expect(try self.warning(draining: 1) == "none")
         self.create("b", on: [1, 2, 3], keys: 95)
-        try #require(self.core.budgets[NodeID(1)]!.memory < 200 << 10)
+        try #require(self.core.control.planner.budgets[NodeID(1)]!.memory < 200 << 10)
         #expect(try self.warning(draining: 1).contains("writes would stop"))
     }
 
@@ -130,7 +130,7 @@ import Testing
         self.cluster.run(.seconds(2))
         self.write(.setting, ["maxmemory-policy", "allkeys-lru"], to: .default)
         self.fill(.default, keys: 200)
-        #expect(self.core.status(of: self.space("default")).size?.keys == 200)
+        #expect(self.core.table.status(of: self.space("default")).size?.keys == 200)
         #expect(try self.warning(draining: 4, false).hasSuffix("caches would evict"))
     }
 

@@ -32,12 +32,12 @@ import Testing
         cluster.find(self.segment(4, [JournalRot.Range(group: .default, first: 3, last: 8)], last: last), on: node)
         #expect(cluster.segmentsBegun == 1)
         #expect(cluster.repairs.map(\.entry.index) == Array(3...8) && cluster.repairs.allSatisfy { $0.node == node })
-        #expect(cluster.cores[node]!.rotCounts == (1, 1, 0))
+        #expect(cluster.cores[node]!.book.rotCounts == (1, 1, 0))
         #expect(cluster.disks[node]!.groups[.default]?.entries == before)
 
         // The next pass finds the same, as the file is not used again yet; and something else in it.
         cluster.find(self.segment(4, [JournalRot.Range(group: .default, first: 3, last: 8)], last: last), on: node)
-        #expect(cluster.cores[node]!.rotCounts.found == 1)
+        #expect(cluster.cores[node]!.book.rotCounts.found == 1)
         #expect(cluster.repairs.count == 6)
     }
 
@@ -47,10 +47,10 @@ import Testing
         let last = try #require(cluster.disks[node]!.groups[.default]?.entries.last?.index)
         cluster.find(self.segment(9, nil, last: last), on: node)
         #expect(cluster.segmentsBegun == 1, "whose table repeats term, vote and snapshot")
-        #expect(cluster.repairs.isEmpty && cluster.cores[node]!.rotCounts == (1, 0, 1))
-        #expect(cluster.run(.seconds(30)) { cluster.cores[node]!.rotCounts.open == 0 })
+        #expect(cluster.repairs.isEmpty && cluster.cores[node]!.book.rotCounts == (1, 0, 1))
+        #expect(cluster.run(.seconds(30)) { cluster.cores[node]!.book.rotCounts.open == 0 })
         #expect(cluster.disks[node]!.groups[.default]?.snapshot?.index ?? 0 >= last)
-        #expect(cluster.repairs.isEmpty && cluster.cores[node]!.rotCounts == (1, 1, 0))
+        #expect(cluster.repairs.isEmpty && cluster.cores[node]!.book.rotCounts == (1, 1, 0))
     }
 
     /// One batch of a segment says what it held, and another does not.
@@ -66,24 +66,24 @@ import Testing
         cluster.find(
             .journal(RottenSegment(file: 1, generation: 1, extent: extent, places: places)), on: node)
         #expect(cluster.repairs.map(\.entry.index) == [3, 4, 5])
-        #expect(cluster.cores[node]!.rotCounts.open == 1)
-        #expect(cluster.run(.seconds(30)) { cluster.cores[node]!.rotCounts.open == 0 })
+        #expect(cluster.cores[node]!.book.rotCounts.open == 1)
+        #expect(cluster.run(.seconds(30)) { cluster.cores[node]!.book.rotCounts.open == 0 })
     }
 
     @Test func aSmallFileIsWrittenAnewUntilTheDiskTakesIt() throws {
         let (cluster, node) = try self.cluster()
         cluster.find(.file(.identityA, reason: "bad"), on: node)
         cluster.find(.file(.identityA, reason: "bad"), on: node)
-        #expect(cluster.rewrites.count == 1 && cluster.cores[node]!.rotCounts == (1, 0, 1))
+        #expect(cluster.rewrites.count == 1 && cluster.cores[node]!.book.rotCounts == (1, 0, 1))
         cluster.rewritten(.identityA, bytes: nil, on: node)
         cluster.run(.seconds(6))
         #expect(cluster.rewrites.count == 2, "once more")
         cluster.rewritten(.identityA, bytes: 100, on: node)
-        #expect(cluster.cores[node]!.rotCounts == (1, 1, 0))
+        #expect(cluster.cores[node]!.book.rotCounts == (1, 1, 0))
         // Both copies are replaced by what is known; a copy that is bad twice counts once.
         cluster.find(.file(.peerRunsB, reason: "bad"), on: node)
         cluster.run(.milliseconds(100))
-        #expect(cluster.rewrites.count == 2 && cluster.cores[node]!.rotCounts == (2, 2, 0))
+        #expect(cluster.rewrites.count == 2 && cluster.cores[node]!.book.rotCounts == (2, 2, 0))
     }
 
     /// Whichever of the copies it is, the good one is not written over before it is good again.
@@ -94,6 +94,6 @@ import Testing
         cluster.run(.seconds(1))
         let writes = cluster.incidentWrites[before...].filter { $0.node == node }.map(\.number)
         #expect(writes.first.map(NodeFile.incidents) == file)
-        #expect(cluster.cores[node]!.rotCounts == (1, 1, 0) && cluster.rewrites.isEmpty)
+        #expect(cluster.cores[node]!.book.rotCounts == (1, 1, 0) && cluster.rewrites.isEmpty)
     }
 }

@@ -104,18 +104,18 @@ import Testing
         cluster.run(.seconds(2))
         cluster.clockOffset = [:]
         cluster.run(.seconds(5))
-        #expect(cluster.leaders() == [leader] && cluster.cores[leader]!.clockAhead == nil)
+        #expect(cluster.leaders() == [leader] && cluster.cores[leader]!.eligibility.clockAhead == nil)
         cluster.clockOffset[leader] = -Self.hour
         cluster.run(.seconds(6))
         #expect(cluster.leaders().count == 1 && cluster.leaders() != [leader])
-        #expect(cluster.cores[leader]!.clockAhead.map { abs($0 + Self.hour) < 1_000_000_000 } == true)
+        #expect(cluster.cores[leader]!.eligibility.clockAhead.map { abs($0 + Self.hour) < 1_000_000_000 } == true)
         #expect(incidents().contains("wrong clock") && !incidents().contains("in full service"))
         cluster.clockOffset = [:]
         cluster.run(.seconds(6))
-        #expect(cluster.cores[leader]!.clockAhead == nil && incidents().contains("in full service"))
+        #expect(cluster.cores[leader]!.eligibility.clockAhead == nil && incidents().contains("in full service"))
         for node in 1...3 as ClosedRange<UInt32> { cluster.clockOffset[node] = Int64(node) * Self.hour }
         cluster.run(.seconds(6))
-        #expect(cluster.cores.values.allSatisfy { $0.clockAhead == nil })
+        #expect(cluster.cores.values.allSatisfy { $0.eligibility.clockAhead == nil })
     }
 
     /// All were an hour ahead, and are set right together: time goes on, if a little slower.

@@ -255,7 +255,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         return space
     }
 
-    /// A space is to recover by another strategy: its leader sees the wish, and carries it out (`NodeCore+Strategy`).
+    /// A space is to recover by another strategy: its leader sees the wish, and carries it out (`InSyncKeeper`).
     private func wish(_ parts: [Space], insteadOf before: Strategy) throws(CatalogRefusal) {
         for part in parts { try self.prepare(part, insteadOf: before) }
         for part in parts {

@@ -25,7 +25,7 @@ package protocol ScrubbedFiles: Sendable {
 ///
 /// Between passes and during them it also checks every two seconds that the files are still there (`MissingFiles`).
 ///
-/// What it finds it says, once for each pass; what is done about it is the core's to decide (`NodeCore+Scrub`).
+/// What it finds it says, once for each pass; what is done about it is the core's to decide (`RotRepairer`).
 package final class Scrubber: Sendable {
     /// Bytes a second, where that is enough.
     package static let restingRate = 2 << 20

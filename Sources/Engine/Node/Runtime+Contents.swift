@@ -3,7 +3,7 @@ import Replication
 
 /// Connects the core with the service that keeps the chunks of files.
 extension Runtime {
-    var contentsView: ContentsView { self.core.contentsView }
+    var contentsView: ContentsView { self.core.contents.contentsView }
 
     func appliedState(of group: GroupID) -> (any StateMachine)? { self.core.appliedState(of: group) }
 
@@ -25,6 +25,6 @@ extension Runtime {
 
     /// The core acts on it at its next tick.
     func contentsChanged(_ progress: ContentsProgress, of group: GroupID) {
-        self.core.contentsChanged(progress, of: group)
+        self.core.contents.contentsChanged(progress, of: group)
     }
 }

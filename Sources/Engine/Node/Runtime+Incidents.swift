@@ -59,10 +59,10 @@ extension Runtime {
     func checkedDirectory(isFull: Bool, room: DiskRoom) {
         self.isCheckingDirectory = false
         self.begin()
-        if self.hasServed { self.core.checkedFreeSpace(isExhausted: isFull) }
-        self.core.room = room
+        if self.hasServed { self.core.disks.checkedFreeSpace(isExhausted: isFull) }
+        self.core.disks.room = room
         self.scheduleTurn()
     }
 
-    func probedChunkPort(of node: NodeID, isOpen: Bool) { self.core.probedChunkPort(of: node, isOpen: isOpen) }
+    func probedChunkPort(of node: NodeID, isOpen: Bool) { self.core.reporter.probedChunkPort(of: node, isOpen: isOpen) }
 }

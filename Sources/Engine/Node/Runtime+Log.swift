@@ -75,7 +75,7 @@ extension Runtime {
         case .attached(let group, let index):
             self.logger.notice(
                 "the state is on disk again", metadata: self.about(group, ["index": "\(index)"]))
-        case .unproven where self.core.refusesToFound:
+        case .unproven where self.core.proof.refusesToFound:
             self.logger.error("no node has the cluster's data: \(self.configuration.foundingRefusal ?? "")")
         case .unproven(let missing, let isNewborn):
             self.logger.notice(

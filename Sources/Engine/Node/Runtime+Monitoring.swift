@@ -56,7 +56,7 @@ extension Runtime {
         snapshot.syncs = self.monitoring.syncs
         let names = Dictionary(self.core.spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
         snapshot.lags = self.core.replicaLags.map { (names[$0.group] ?? "\($0.group)", $0.node.number, $0.entries) }
-        snapshot.recoveryRate = self.core.recoveryRate
+        snapshot.recoveryRate = self.core.reporter.recoveryRate
         snapshot.certificateExpiry = self.configuration.tls?.expiry?.seconds
         snapshot.backups = (self.core.backups.version, self.core.backups.status, self.core.backups.secrets)
         monitor.publish(snapshot)
@@ -94,16 +94,16 @@ extension Runtime {
         var report = NodeReport(
             cluster: "\(self.identity.cluster)", status: admin.status(), nodes: admin.nodeList().nodes,
             spaces: admin.knownSpaces, scrub: admin.scrub(now: false))
-        report.has_majority = self.core.reachesMajority && !self.core.outage.lacksMajority
-        report.new_disks = self.core.nodes.map(\.node).filter { self.core.isRefilling($0) }.map(\.number)
+        report.has_majority = self.core.reachesMajority && !self.core.outages.outage.lacksMajority
+        report.new_disks = self.core.nodes.map(\.node).filter { self.core.table.isRefilling($0) }.map(\.number)
         // A new disk knows only the founders, and cannot judge the others.
         if report.new_disks.contains(report.status.id) { report.new_disks = [report.status.id] }
         report.not_ready = self.whyNotReady(hasMajority: report.has_majority)
         for (node, time) in self.heardAt { report.silence_ms[node.number] = Int((now - min(now, time)) / 1_000_000) }
-        report.resources.memory_bytes = self.core.usedMemory(with: .system)
-        report.resources.memory_pinned_bytes = self.core.pinnedMemory
+        report.resources.memory_bytes = self.core.memory.usedMemory(with: .system)
+        report.resources.memory_pinned_bytes = self.core.memory.pinnedMemory
         report.resources.memory_limit_bytes = self.configuration.maxMemory
-        let room = self.core.room
+        let room = self.core.disks.room
         if room != .unlimited {
             report.resources.disk_free_bytes = room.free
             report.resources.disk_size_bytes = room.total
@@ -111,14 +111,14 @@ extension Runtime {
         report.resources.disk_margin_bytes = room.margin
         report.full_spaces = self.core.spaces.filter { self.core.isFull($0.group.id) }.map(\.name)
         if self.core.accounts.keys.isRotating { report.rotates_key = true }
-        report.follows_incidents = self.core.hasOpenIncidents
+        report.follows_incidents = self.core.book.hasOpenIncidents
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
         report.progress = self.withEstimate(self.progress(report.status), now: now)
         if !report.has_majority { report.progress?.seconds_left = nil }
         report.console = self.configuration.monitor?.console
         report.backups = NodeReport.Backups(self.backupStatus, now: Int(Clock.wall.nanoseconds / 1_000_000_000))
         report.quarantined_writes = Int(
-            clamping: self.core.listedTails.filter { !$0.isReplayed }.reduce(0) { $0 &+ $1.writes })
+            clamping: self.core.tails.listedTails.filter { !$0.isReplayed }.reduce(0) { $0 &+ $1.writes })
         report.load = self.monitoring.load.latest
         report.last_hour = self.monitoring.load.minutes
         report.clients = self.monitoring.clients
@@ -137,7 +137,7 @@ extension Runtime {
     /// A space that is unavailable is no reason: it is so on every node, and the others still serve.
     private func whyNotReady(hasMajority: Bool) -> String? {
         if self.monitoring.isStopping { return "the node is stopping" }
-        if self.core.refusesToFound { return "the node has served before, and its data directory is empty" }
+        if self.core.proof.refusesToFound { return "the node has served before, and its data directory is empty" }
         if let advice = self.rollbackAdvice { return "the node's disk is an older copy: \(advice)" }
         guard hasMajority else { return "the node cannot reach a majority" }
         return self.hasServed ? nil : "the node is loading its data"

@@ -32,7 +32,7 @@ extension Runtime {
 
     /// This node has moved. The others hear so when they connect; those who were away, and the next start, by the catalog.
     func considerAddress() {
-        guard let address = self.configuration.peerAdvertised, self.hasServed, self.core.isReady,
+        guard let address = self.configuration.peerAdvertised, self.hasServed, self.core.reporter.isReady,
             let own = self.nodes.nodes.first(where: { $0.node == self.identity.node }),
             "\(own.host):\(own.port)" != address,
             // Of several at once one is refused, and tries again.
@@ -64,11 +64,11 @@ extension Runtime {
     func meetStrangers() {
         let strangers = self.heartbeats.takeStrangers().sorted { $0.key < $1.key }
         for (member, address) in strangers {
-            guard !self.core.isKnown(member.node), let host = address.ipAddress, let port = address.port else {
+            guard !self.core.roster.isKnown(member.node), let host = address.ipAddress, let port = address.port else {
                 continue
             }
-            self.core.discover(member)
-            guard self.core.isKnown(member.node) else { continue }
+            self.core.proof.discover(member)
+            guard self.core.roster.isKnown(member.node) else { continue }
             self.strangers.append(PeerAddress(member: member, host: host, port: port))
             self.followAddresses()
         }

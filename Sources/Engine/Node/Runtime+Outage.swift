@@ -7,7 +7,7 @@ import Replication
 extension Runtime {
     func followOutage() {
         // A node that is starting answers `LOADING`, and its like.
-        let outage = self.hasServed ? self.core.outage : Outage()
+        let outage = self.hasServed ? self.core.outages.outage : Outage()
         guard outage != self.outage else { return }
         if outage == Outage() {
             self.logger.notice("this node serves its clients again")
@@ -26,7 +26,7 @@ extension Runtime {
 
     /// What the operator can do for a node that waits because its disk went back; nil if it does not.
     var rollbackAdvice: String? {
-        guard let status = self.core.rollbackStatus else { return nil }
+        guard let status = self.core.proof.rollbackStatus else { return nil }
         guard !status.absent.isEmpty else {
             return status.mayContinue
                 ? "it is comparing its logs with the other nodes'"

@@ -26,7 +26,7 @@ extension Runtime: PeerTransportDelegate {
 
     func peerRefused(_ node: NodeID) {
         self.begin()
-        self.core.peerRefused(node)
+        self.core.peerWatch.peerRefused(node)
         self.scheduleTurn()
     }
 
@@ -41,14 +41,16 @@ extension Runtime: PeerTransportDelegate {
 
     func receivedBatchEnd() { self.scheduleTurn() }
 
-    func isRetired(_ member: MemberID) -> Bool { self.core.isRetired(member) }
-    func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse { self.core.numberUse(member, history) }
+    func isRetired(_ member: MemberID) -> Bool { self.core.proof.isRetired(member) }
+    func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {
+        self.core.peerWatch.numberUse(member, history)
+    }
 
     var agreedVersion: UInt16 { self.core.agreedVersion }
 
     func numberTaken(by node: NodeID) {
         self.begin()
-        self.core.numberTaken(by: node)
+        self.core.peerWatch.numberTaken(by: node)
         self.scheduleTurn()
     }
 
@@ -59,7 +61,7 @@ extension Runtime: PeerTransportDelegate {
 
     func isBusy(_ node: NodeID, for time: Nanoseconds) {
         self.begin()
-        self.core.isBusy(node, for: time)
+        self.core.peerWatch.isBusy(node, for: time)
     }
 
     func found(_ node: NodeID, at address: SocketAddress) { self.heartbeats.reach(node, at: address) }
@@ -73,9 +75,9 @@ extension Runtime: PeerTransportDelegate {
         self.begin()
         if let error {
             self.logger.error("cannot save the peers' runs", metadata: ["reason": "\(error)"])
-            self.core.peerRunsFailed(version)
+            self.core.proof.peerRunsFailed(version)
         } else {
-            self.core.peerRunsDurable(version)
+            self.core.proof.peerRunsDurable(version)
         }
         self.scheduleTurn()
     }
@@ -85,9 +87,9 @@ extension Runtime: PeerTransportDelegate {
         self.begin()
         if let error {
             self.logger.warning("cannot save open incidents", metadata: ["reason": "\(error)"])
-            self.core.openIncidentsFailed(number)
+            self.core.reporter.openIncidentsFailed(number)
         } else {
-            self.core.openIncidentsDurable(number)
+            self.core.reporter.openIncidentsDurable(number)
         }
         self.scheduleTurn()
     }
@@ -96,13 +98,13 @@ extension Runtime: PeerTransportDelegate {
     /// has arrived would count as missing.
     func readHeartbeats() {
         self.heartbeats.agree(on: self.core.agreedVersion)
-        for node in self.core.peerNodes {
-            self.heartbeats.tell(node, self.core.beat(to: node))
+        for node in self.core.roster.peerNodes {
+            self.heartbeats.tell(node, self.core.peerWatch.beat(to: node))
             let before = self.heardAt[node]
             for arrival in self.heartbeats.latest(of: node) where arrival.at > before ?? Instant(nanoseconds: 0) {
                 self.heardAt[node] = arrival.at
-                self.core.heard(node, arrival.beat, at: arrival.at)
-                if !self.core.isThere(node) {
+                self.core.peerWatch.heard(node, arrival.beat, at: arrival.at)
+                if !self.core.roster.isThere(node) {
                     self.transport.isReplaced(node, by: arrival.beat.run, at: arrival.at)
                 }
                 if arrival.beat.sawRival { self.warnOfRival() }
@@ -118,7 +120,7 @@ extension Runtime: PeerTransportDelegate {
         self.meetStrangers()
         let now = Clock.now
         self.transport.supervise { node in self.heardAt[node].map { now - $0 < PeerDialling.silence } ?? false }
-        self.core.judgeSilence()
+        self.core.peerWatch.judgeSilence()
         let sync = self.journal.oldestUnfinishedSync.load(ordering: .relaxed)
         // The process may have been frozen since this turn began. The core has to see that pause, or it blames the disk.
         let judgedAt = Clock.now

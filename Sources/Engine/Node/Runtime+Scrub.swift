@@ -12,16 +12,16 @@ extension Runtime {
         self.begin()
         // Since the last pass that found nothing there, where there was one.
         let last = self.scrubber.progress.last.map { Clock.now - Instant(nanoseconds: $0.began) }
-        self.core.rotten(rot, window: last ?? 0)
+        self.core.state.scrub.rotten(rot, window: last ?? 0)
         self.scheduleTurn()
     }
 
     func found(_ damage: ContentDamage) {
         self.begin()
         switch damage {
-        case .found: self.core.contentsRotten()
+        case .found: self.core.book.contentsRotten()
         case .repaired(let copies, let bytes, let what):
-            self.core.contentsRepaired(copies: copies, bytes: bytes, what: what)
+            self.core.book.contentsRepaired(copies: copies, bytes: bytes, what: what)
         }
         self.scheduleTurn()
     }
@@ -41,20 +41,20 @@ extension Runtime {
     func rewritten(_ file: NodeFile, bytes: Int?) {
         self.begin()
         if bytes == nil { self.logger.error("cannot rewrite a file", metadata: ["file": "\(file.rawValue)"]) }
-        self.core.fileRewritten(file, bytes: bytes)
+        self.core.state.scrub.fileRewritten(file, bytes: bytes)
         self.scheduleTurn()
     }
 
     func rewritten(named name: String) {
         self.begin()
-        self.core.fileRewritten(named: name)
+        self.core.book.fileRewritten(named: name)
         self.scheduleTurn()
     }
 
     /// For INFO. -1: not known, as there was no whole pass in this run.
     var scrubLines: [String] {
         let progress = self.scrubber.progress
-        let counts = self.core.rotCounts
+        let counts = self.core.book.rotCounts
         func age(_ time: UInt64?) -> Int {
             guard let time else { return -1 }
             let now = Clock.now

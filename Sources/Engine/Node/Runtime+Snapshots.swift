@@ -46,13 +46,13 @@ extension Runtime {
 
     /// A snapshot comes to count by what the peers say, too.
     func expectSnapshots() {
-        if self.core.keptTailsVersion != self.expectedTailsVersion {
-            self.expectedTailsVersion = self.core.keptTailsVersion
-            self.scrubber.expect(tails: self.core.keptTails)
+        if self.core.tails.keptTailsVersion != self.expectedTailsVersion {
+            self.expectedTailsVersion = self.core.tails.keptTailsVersion
+            self.scrubber.expect(tails: self.core.tails.keptTails)
         }
-        let version = self.core.namedSnapshotsVersion
+        let version = self.core.state.checkpoints.namedSnapshotsVersion
         guard version != self.expectedVersion else { return }
         self.expectedVersion = version
-        self.scrubber.expect(self.core.namedSnapshots)
+        self.scrubber.expect(self.core.state.checkpoints.namedSnapshots)
     }
 }

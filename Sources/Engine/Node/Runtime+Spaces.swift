@@ -40,7 +40,7 @@ extension Runtime: SpaceGateway {
 
     func answer(_ question: ClientID, _ bytes: UnsafeRawBufferPointer, _ outcome: Reply.Outcome) {
         guard outcome != .admitted, let answer = self.questions.removeValue(forKey: question) else { return }
-        self.core.closed(question)
+        self.core.desk.closed(question)
         answer(SpaceAnswer(outcome, bytes))
     }
 }
@@ -58,11 +58,11 @@ extension Runtime: SpaceDirectory {
 
     func isUp(_ node: NodeID) -> Bool { self.core.isUp(node) }
 
-    func isDropped(_ group: GroupID) -> Bool { self.core.hasDropped(group) }
+    func isDropped(_ group: GroupID) -> Bool { self.core.table.hasDropped(group) }
 
     func isProtected(_ group: GroupID) -> Bool { self.core.space(of: group)?.isProtected == true }
 
-    func mayLoseWrites(_ group: GroupID) -> Bool { self.core.mayLoseWrites(group) }
+    func mayLoseWrites(_ group: GroupID) -> Bool { self.core.tails.mayLoseWrites(group) }
 
     func groups(of kind: SpaceKind) -> [(name: String, group: GroupID)] {
         self.core.spaces.lazy.filter { $0.kind == kind }.map { (name: $0.name, group: $0.group.id) }.sorted {
@@ -95,16 +95,16 @@ extension Runtime: SpaceDirectory {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
         // In a cluster's first moments. Made now, the space would be on every node for good, or ignore the zones.
-        let isSettled = { !self.core.isVersionAboutToRise && !self.core.awaitsZones }
+        let isSettled = { !self.core.table.isVersionAboutToRise && !self.core.control.balancer.awaitsZones }
         self.when(isSettled, atMost: .seconds(2)) { _ in self.createNow(wish, answer) }
     }
 
     private func createNow(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
         var wish = wish
-        do { try self.core.place(&wish) } catch { return answer(.failure(error)) }
+        do { try self.core.control.planner.place(&wish) } catch { return answer(.failure(error)) }
         self.change(.create(wish)) { outcome in
             guard case .success(let space) = outcome else { return answer(outcome) }
-            self.awaitLeaders(of: self.core.parts(of: space)[...], until: Clock.now + .seconds(5)) { areLed in
+            self.awaitLeaders(of: self.core.table.parts(of: space)[...], until: Clock.now + .seconds(5)) { areLed in
                 let late = SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")
                 answer(areLed ? outcome : .failure(late))
             }
@@ -119,7 +119,7 @@ extension Runtime: SpaceDirectory {
             if case .reply = reply { return self.awaitLeaders(of: parts.dropFirst(), until: end, answer) }
             // A database cannot be read without a copy, but its leader announces itself.
             guard part.rules.hasLocalSessions, part.placement != nil else { return answer(false) }
-            self.when({ self.core.status(of: part).leader != nil }, atMost: end - Clock.now, answer)
+            self.when({ self.core.table.status(of: part).leader != nil }, atMost: end - Clock.now, answer)
         }
     }
 

@@ -82,7 +82,7 @@ final class Runtime {
     /// Memory that the system is to have back (`considerTrimming`).
     var trim = (isDue: false, journalBytes: 0)
     private var secondBegan = Clock.now
-    /// `NodeCore.namedSnapshotsVersion` that the scrubber was told of.
+    /// `CheckpointWriter.namedSnapshotsVersion` that the scrubber was told of.
     var expectedVersion: UInt64?
     var expectedTailsVersion: UInt64?
     /// What the journal's disk last said, for the log.
@@ -165,7 +165,7 @@ final class Runtime {
         }
         self.core = NodeCore(
             core, recovered: parts.groups, detector: FailureDetector(detector), crashes: crashes, now: Clock.now)
-        self.core.room = parts.room
+        self.core.disks.room = parts.room
         self.transport = PeerTransport(loop: loop, local: parts.local, peers: parts.peers, logger: parts.logger)
         self.releases[parts.identity.node] = parts.configuration.release
         // The kernel repeats at doubling intervals, so a paused machine's first answer can come twice as late.
@@ -193,9 +193,9 @@ final class Runtime {
         self.expectSnapshots()
         // What the start found and could do without is booked, and written elsewhere, by a first pass at once.
         if self.isJournalDamaged { _ = self.scrubber.begin() }
-        for rot in self.damageAtStart { self.core.rotten(rot, window: 0) }
-        self.core.contentsMissingAtStart(files: self.contents?.filesMissingAtStart ?? 0)
-        for (group, mark, number) in self.core.snapshotsToLoad {
+        for rot in self.damageAtStart { self.core.state.scrub.rotten(rot, window: 0) }
+        self.core.contents.contentsMissingAtStart(files: self.contents?.filesMissingAtStart ?? 0)
+        for (group, mark, number) in self.core.state.loader.snapshotsToLoad {
             self.snapshots.submit(.load(group, mark, number: number))
         }
         self.configuration.monitor?.relay = { [inbox] in inbox.fetchPeerReports(within: $0, $1) }
@@ -265,7 +265,7 @@ final class Runtime {
         let ended = Clock.now
         self.heartbeats.coreTurned(at: ended)
         self.armDeadline()
-        if !self.hasServed, self.core.mayServe {
+        if !self.hasServed, self.core.reporter.mayServe {
             self.hasServed = true
             self.followArchive()
             self.followOutage()

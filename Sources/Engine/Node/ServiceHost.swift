@@ -34,7 +34,7 @@ package struct ServiceHost {
     /// The client's outstanding replies are not wanted. Its writes still take effect.
     package func closed(_ client: ClientID) {
         self.node.begin()
-        self.node.core.closed(client)
+        self.node.core.desk.closed(client)
     }
 
     package func scheduleTurn() { self.node.scheduleTurn() }
@@ -65,13 +65,13 @@ package struct ServiceHost {
     package var maxOutstanding: (count: Int, bytes: Int) {
         (self.node.core.configuration.maxOutstandingCommands, self.node.core.configuration.maxOutstandingBytes)
     }
-    package var usedMemory: Int { self.node.core.usedMemory(with: .default) }
-    package func memoryUse(of space: GroupID) -> MemoryUse? { self.node.core.memoryUse(of: space) }
+    package var usedMemory: Int { self.node.core.memory.usedMemory(with: .default) }
+    package func memoryUse(of space: GroupID) -> MemoryUse? { self.node.core.memory.memoryUse(of: space) }
     /// All nodes know the feature, although they may not have agreed on it yet.
-    package func supports(_ feature: Feature) -> Bool { self.node.core.supports(feature) }
+    package func supports(_ feature: Feature) -> Bool { self.node.core.table.supports(feature) }
     package func hasAgreed(on feature: Feature) -> Bool { self.node.core.hasAgreed(on: feature) }
-    package var peakMemory: Int { self.node.core.peakMemory }
-    package var isDiskWell: Bool { self.node.core.disk.isWell && !self.node.core.hasOnlySlowDisk }
+    package var peakMemory: Int { self.node.core.memory.peakMemory }
+    package var isDiskWell: Bool { self.node.core.disks.disk.isWell && !self.node.core.disks.hasOnlySlowDisk }
     package var metrics: NodeMetrics { self.node.metrics }
     /// Lines of the form `name:value`.
     package var scrubLines: [String] { self.node.scrubLines }
@@ -84,10 +84,10 @@ package struct ServiceHost {
     package func appliedIndex(of space: GroupID) -> LogIndex? { self.node.core.appliedIndex(of: space) }
 
     /// Asks for a snapshot that includes `index`. Call it again until the snapshot is ready.
-    package func snapshot(of space: GroupID, holding index: LogIndex) -> NodeCore.SnapshotOutlook {
+    package func snapshot(of space: GroupID, holding index: LogIndex) -> SnapshotOutlook {
         self.node.begin()
         self.node.scheduleTurn()
-        return self.node.core.snapshot(of: space, holding: index)
+        return self.node.core.state.checkpoints.snapshot(of: space, holding: index)
     }
 
     /// Makes a hard link to a snapshot's file, which the caller deletes.

@@ -14,7 +14,7 @@ package struct ShardDefinitions {
         guard node.core.hasAgreed(on: .orderedDefinitions), let space = node.core.space(of: group), space.shard != nil
         else { return nil }
         self.node = node
-        self.shards = node.core.parts(of: space)
+        self.shards = node.core.table.parts(of: space)
     }
 
     private func state(of shard: Space) -> (any ShardState)? {
@@ -28,7 +28,7 @@ package struct ShardDefinitions {
     /// The names of the shards that are known to lack the latest definitions.
     var behind: [String] {
         let latest = self.latestVersion
-        return self.shards.filter { self.version(of: $0) < latest && self.node.core.status(of: $0).size != nil }
+        return self.shards.filter { self.version(of: $0) < latest && self.node.core.table.status(of: $0).size != nil }
             .map(\.name)
     }
 
@@ -49,7 +49,7 @@ package struct ShardDefinitions {
     package func catchUp(_ completion: @escaping () -> Void) {
         let latest = self.latestVersion
         guard self.shards.contains(where: { self.version(of: $0) < latest }) else { return completion() }
-        func leader(_ shard: Space) -> NodeID? { self.node.core.status(of: shard).leader }
+        func leader(_ shard: Space) -> NodeID? { self.node.core.table.status(of: shard).leader }
         let led = self.shards.filter { leader($0) != nil }
         guard let source = led.max(by: { self.version(of: $0) < self.version(of: $1) }) else { return completion() }
         let me = self.node.core.configuration.me.node

@@ -49,13 +49,15 @@ extension ServiceHost {
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.supervise(group, as: space) }
 
     package func copyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
-        self.input.supervisedCopyFailed(cause, of: group, window: window)
+        self.input.book.supervisedCopyFailed(cause, of: group, window: window)
     }
 
     /// Adds a line to the open incident.
-    package func noteOnCopy(_ cause: Incident.Cause, action: String) { self.input.noteOnSupervisedCopy(cause, action) }
+    package func noteOnCopy(_ cause: Incident.Cause, action: String) {
+        self.input.book.noteOnSupervisedCopy(cause, action)
+    }
 
-    package func copyRepaired(_ cause: Incident.Cause) { self.input.supervisedCopyRepaired(cause) }
+    package func copyRepaired(_ cause: Incident.Cause) { self.input.book.supervisedCopyRepaired(cause) }
 
     /// A client has waited this long for the space's primary.
     package func noteWaiting(for group: GroupID, _ wait: Nanoseconds) {

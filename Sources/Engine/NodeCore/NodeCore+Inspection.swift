@@ -34,7 +34,7 @@ package struct ReplicaInspection: Sendable {
 
 extension NodeCore {
     package func inspect(_ id: GroupID) -> ReplicaInspection? {
-        guard let group = self.groups[id] else { return nil }
+        guard let group = self.table.groups[id] else { return nil }
         return ReplicaInspection(
             role: group.replica.role, term: group.replica.term, commit: group.replica.commitIndex,
             applied: group.appliedIndex, agreed: group.replica.agreedIndex,
@@ -50,26 +50,28 @@ extension NodeCore {
 
     /// The groups whose reads it would answer by lease at that instant, or by the time of its last turn.
     package func leases(at now: Instant? = nil) -> [(group: GroupID, term: Term)] {
-        self.groups.filter { $0.replica.holdsLease(at: now ?? self.now) }.map { ($0.id, $0.replica.term) }
+        self.table.groups.filter { $0.replica.holdsLease(at: now ?? self.now) }.map { ($0.id, $0.replica.term) }
     }
 
     /// The groups that it leads and has committed in.
     package var servedTerms: [(group: GroupID, term: Term)] {
-        self.groups.filter { $0.replica.hasCommittedInTerm }.map { ($0.id, $0.replica.term) }
+        self.table.groups.filter { $0.replica.hasCommittedInTerm }.map { ($0.id, $0.replica.term) }
     }
 
     /// Unlike `machine(of:)`, it does not schedule the group.
-    package func inspectMachine(_ id: GroupID) -> (any StateMachine)? { self.groups[id]?.machine }
+    package func inspectMachine(_ id: GroupID) -> (any StateMachine)? { self.table.groups[id]?.machine }
 
     /// How far the group's log is durable here.
-    package func durableIndex(of id: GroupID) -> LogIndex? { self.groups[id]?.replica.persistedIndex }
+    package func durableIndex(of id: GroupID) -> LogIndex? { self.table.groups[id]?.replica.persistedIndex }
 
     /// The hash of the entry at an index, and so of all before it; nil where it is not in memory. O(1).
     package func entryHash(_ id: GroupID, at index: LogIndex) -> Hash128? {
-        self.groups[id]?.replica.log.hash(at: index)
+        self.table.groups[id]?.replica.log.hash(at: index)
     }
 
-    package func entryTerm(_ id: GroupID, at index: LogIndex) -> Term? { self.groups[id]?.replica.log.term(at: index) }
+    package func entryTerm(_ id: GroupID, at index: LogIndex) -> Term? {
+        self.table.groups[id]?.replica.log.term(at: index)
+    }
 
     /// Which terms its log is made of, by this node's copy of the catalog.
     package func termHistory(of id: GroupID) -> TermHistory? { self.catalog.records[id]?.history }
@@ -78,24 +80,24 @@ extension NodeCore {
     package func counting(in id: GroupID) -> [MemberID] { self.catalog.records.ofAppointed(id)?.counting ?? [] }
 
     /// Names the change of the in-sync set that this node has asked for, while its outcome is not known.
-    package func pendingSetRequest(in id: GroupID) -> UInt64? { self.groups[id]?.setRequest?.sequence }
+    package func pendingSetRequest(in id: GroupID) -> UInt64? { self.table.groups[id]?.setRequest?.sequence }
 
     /// The log had an entry there, and its bytes are gone.
     package func isHole(_ id: GroupID, at index: LogIndex) -> Bool {
-        self.groups[id]?.replica.log.holes.contains { $0.index == index } ?? false
+        self.table.groups[id]?.replica.log.holes.contains { $0.index == index } ?? false
     }
 
     /// Of the applied state, sessions included: equal on all replicas at equal applied indexes. Nil while a state is
     /// read back. O(sessions), and for the catalog O(state).
     package func stateDigest(_ id: GroupID) -> Hash128? {
-        guard let group = self.groups[id], group.hasState, !group.isMidEntry else { return nil }
+        guard let group = self.table.groups[id], group.hasState, !group.isMidEntry else { return nil }
         return group.sessions.digest(
             with: group.machine, at: group.appliedTime, key: HashKey(self.configuration.cluster))
     }
 
     /// Answers a read from what is applied here, however old that is. Never for a client.
     package func localRead(_ command: UnsafeRawBufferPointer, in id: GroupID = .default) -> [UInt8] {
-        guard let group = self.groups[id], !group.isMidEntry, !group.isReadPaused else { return [] }
+        guard let group = self.table.groups[id], !group.isMidEntry, !group.isReadPaused else { return [] }
         var call = Call(index: group.appliedIndex, time: group.appliedTime, clock: group.appliedTime)
         _ = group.machine.read(command, &call)
         return call.reply
@@ -106,7 +108,7 @@ extension NodeCore {
 extension NodeCore {
     /// The state machine takes a command that is in no log. False where there is no state.
     package func misapply(_ id: GroupID, _ command: UnsafeRawBufferPointer) -> Bool {
-        guard let group = self.groups[id], group.hasState, !group.isMidEntry else { return false }
+        guard let group = self.table.groups[id], group.hasState, !group.isMidEntry else { return false }
         var call = Call(index: group.appliedIndex, time: group.appliedTime)
         _ = group.machine.apply(command, &call)
         return true
@@ -114,12 +116,12 @@ extension NodeCore {
 
     /// Bytes of replies that the sessions of a group keep, the most of one of them.
     package func keptReplyBytes(_ id: GroupID) -> Int {
-        self.groups[id]?.sessions.sessions.map(\.keptBytes).max() ?? 0
+        self.table.groups[id]?.sessions.sessions.map(\.keptBytes).max() ?? 0
     }
 
     /// What this node said of its state at a checkpoint.
     package func ownDigest(_ id: GroupID, at index: LogIndex) -> StateDigest? {
-        self.groups[id]?.digests[self.configuration.me, index]
+        self.table.groups[id]?.digests[self.configuration.me, index]
     }
 }
 
@@ -130,7 +132,7 @@ extension NodeCore {
     }
 
     /// Incidents that this node follows, or that the ledger may not have.
-    package var followedIncidents: Int { self.incidents.count }
+    package var followedIncidents: Int { self.book.incidents.count }
 
     /// What this node's copy of the ledger lacks of a word that this node once wrote down; nil: nothing.
     package func lackOfLedger(_ word: OpenIncidents.Word) -> String? {

@@ -1,5 +1,5 @@
-import Formats
-import Replication
+package import Formats
+package import Replication
 
 /// What all groups have to make durable, and what waits for that.
 extension NodeCore {
@@ -8,10 +8,10 @@ extension NodeCore {
     /// One journal batch for all groups' writes of the turn.
     func gatherJournal() {
         var awaiting = self.journal.makeBatch()
-        defer { self.advanced.removeAll(keepingCapacity: true) }
-        for (at, group) in self.advanced.enumerated() where group.effects.awaitsJournal {
+        defer { self.table.advanced.removeAll(keepingCapacity: true) }
+        for (at, group) in self.table.advanced.enumerated() where group.effects.awaitsJournal {
             if awaiting.tickets.isEmpty {
-                let most = self.advanced.count - at
+                let most = self.table.advanced.count - at
                 awaiting.tickets.reserveCapacity(most)
                 self.effects.records.reserveCapacity(most)
                 if !group.effects.sendAfterPersist.isEmpty { awaiting.messages.reserveCapacity(most) }
@@ -29,19 +29,19 @@ extension NodeCore {
                 awaiting.tickets.append((group.id, ticket))
                 group.effects.ticket = nil
             }
-            for message in group.effects.sendAfterPersist where self.isWorthKeeping(message) {
+            for message in group.effects.sendAfterPersist where self.disks.isWorthKeeping(message) {
                 awaiting.messages.append((message.to.node, .replica(message)))
             }
             group.effects.sendAfterPersist.empty()
         }
         self.journal.seal(&awaiting)
-        self.rewriteRot()
+        self.state.scrub.rewriteRot()
         let isBatch = !self.effects.records.isEmpty || self.effects.beginsSegment
         if !isBatch, self.journal.isIdle {
             // Nothing of this turn nor of an earlier one waits for the disk: what was to follow a write is true already.
             self.effects.messages.append(contentsOf: awaiting.messages)
             for (id, write) in awaiting.tickets {
-                guard let group = self.wake(id) else { continue }
+                guard let group = self.table.wake(id) else { continue }
                 group.replica.persisted(write, now: self.now, into: &group.effects)
                 self.effects.wantsTurn = true
             }
@@ -51,18 +51,18 @@ extension NodeCore {
         guard isBatch else { return self.journal.attachToNewest(awaiting) }
         self.journal.submit(awaiting)
         self.effects.journalTicket = awaiting.ticket
-        self.rotGathered(ticket: awaiting.ticket)
+        self.state.scrub.rotGathered(ticket: awaiting.ticket)
     }
 
     /// Everything up to `ticket` is durable. `bytes`: what the disk got since the last call; small batches take several
     /// times what is in them.
     package func journalCompleted(_ ticket: UInt64, bytes: Int) {
         self.journal.wrote(bytes, now: self.now)
-        self.noteSync(of: bytes)
-        defer { self.rotJournalled(ticket) }
+        self.disks.noteSync(of: bytes)
+        defer { self.state.scrub.rotJournalled(ticket) }
         while let first = self.journal.takeCompleted(through: ticket) {
             for mark in first.marks {
-                guard let named = self.wake(mark.group) else {
+                guard let named = self.table.wake(mark.group) else {
                     // It is dropped. Its files go when its journal says so, which an earlier snapshot's record does not.
                     if mark.index == .max {
                         self.effects.obsoleteSnapshots.append((mark.group, below: .max, keeping: []))
@@ -70,14 +70,50 @@ extension NodeCore {
                     continue
                 }
                 named.checkpoint.journalled(mark.index)
-                self.removeObsoleteSnapshots(of: named, below: mark.index)
+                self.state.checkpoints.removeObsoleteSnapshots(of: named, below: mark.index)
             }
             self.effects.messages.append(contentsOf: first.messages)
             for (id, write) in first.tickets {
-                guard let group = self.wake(id) else { continue }
+                guard let group = self.table.wake(id) else { continue }
                 group.persistedIndex = max(group.persistedIndex, write.lastIndex)
                 group.replica.persisted(write, now: self.now, into: &group.effects)
             }
+        }
+    }
+
+    /// The journal could not write, and goes on trying. Everything that is not completed is not durable, except, where
+    /// `canPromise`, hard states that `journalPromised` names.
+    package func journalFailed(_ fault: JournalFault, canPromise: Bool) {
+        if self.disks.changeDisk({ $0.failed(fault, canPromise: canPromise) }) {
+            self.eligibility.superviseEligibility()
+        }
+    }
+
+    /// The journal writes again. What waited becomes durable, as completions will tell.
+    package func journalRecovered() {
+        if self.disks.changeDisk({ $0.recovered() }) { self.eligibility.superviseEligibility() }
+    }
+
+    /// Of everything up to `ticket` the hard states are durable, and nothing else is known to be: votes leave.
+    package func journalPromised(_ ticket: UInt64) {
+        let promised = self.journal.takeVotes(through: ticket)
+        self.effects.messages.append(contentsOf: promised.messages)
+        for (id, write) in promised.tickets {
+            guard let group = self.table.wake(id) else { continue }
+            group.replica.promised(write, now: self.now, into: &group.effects)
+        }
+    }
+
+    /// How long this node's oldest write has been with the disk; 0 where there is none. A leader that cannot write hands
+    /// over: its followers could go on committing without it, but nothing it promises would outlive it.
+    ///
+    /// 1. A laptop with the whole cluster on it sleeps for an hour, each node's disk with a write under way.
+    /// 2. It wakes. No disk has taken an hour, and none is to be called stuck before it has had time to answer.
+    package func judgeOwnDisk(syncAge: Nanoseconds) {
+        let isPaused = self.roster.presence.isPaused(now: self.now)
+        let syncAge = min(syncAge, isPaused ? 0 : self.now - self.roster.presence.awakeSince)
+        if self.disks.observe(syncAge: syncAge, sickAfter: self.peerWatch.detector.sickAfter) {
+            self.eligibility.superviseEligibility()
         }
     }
 }

@@ -6,10 +6,10 @@ extension NodeCore {
     /// For each group that this node leads, how many entries each other replica lacks.
     package var replicaLags: [(group: GroupID, node: NodeID, entries: UInt64)] {
         var lags: [(group: GroupID, node: NodeID, entries: UInt64)] = []
-        for group in self.groups where group.isLeader {
+        for group in self.table.groups where group.isLeader {
             let (members, last) = (group.replica.membership, group.replica.lastIndex)
-            for peer in self.peers where members.voters.contains(peer.member) || members.learners.contains(peer.member)
-            {
+            for peer in self.roster.peers
+            where members.voters.contains(peer.member) || members.learners.contains(peer.member) {
                 lags.append((group.id, peer.member.node, last - min(last, group.replica.matchIndex(of: peer.member))))
             }
         }
@@ -19,21 +19,14 @@ extension NodeCore {
     /// Of the snapshots and clones that peers are sending to this node.
     package var incomingSnapshotBytes: (received: UInt64, total: UInt64) {
         var bytes: (received: UInt64, total: UInt64) = (0, 0)
-        for group in self.groups {
+        for group in self.table.groups {
             bytes.received &+= group.incoming?.nextOffset ?? 0
             bytes.total &+= group.incoming?.size ?? 0
         }
-        for clone in self.supervised.values.compactMap(\.clonedBytes) {
+        for clone in self.book.supervised.values.compactMap(\.clonedBytes) {
             bytes.received &+= UInt64(clone.lowerBound)
             bytes.total &+= UInt64(clone.upperBound)
         }
         return bytes
-    }
-
-    /// P_r: the fraction of the nodes that are in full service, as far as this one can tell.
-    package var recoveryRate: Double {
-        let isServing =
-            self.groups.allSatisfy(\.isSound) && !self.lacksContents && self.disk.isWell && !self.slowDisk.isSlow
-        return Double(self.peers.count(where: self.isServing) + (isServing ? 1 : 0)) / Double(self.peers.count + 1)
     }
 }

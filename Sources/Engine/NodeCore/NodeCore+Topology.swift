@@ -40,25 +40,25 @@ extension NodeCore {
     /// Does not wake the group.
     package func topology(of space: GroupID) -> Topology {
         let me = self.configuration.me.node
-        let voters = self.members(of: space).voters
+        let voters = self.table.members(of: space).voters
         func node(_ id: NodeID, isAvailable: Bool) -> Topology.Node {
             var node = Topology.Node(id)
             node.isAvailable = isAvailable
-            node.isDrained = self.register[id]?.part == .drained || self.register.isLeaving(id)
-            node.takesWrites = !self.diskLevel(of: id).isFailing
+            node.isDrained = self.roster.register[id]?.part == .drained || self.roster.register.isLeaving(id)
+            node.takesWrites = !self.disks.diskLevel(of: id).isFailing
             node.hasCopy = voters.contains { $0.node == id }
-            node.isConnected = self.peers.first { $0.member.node == id }?.isConnected ?? true
+            node.isConnected = self.roster.peers.first { $0.member.node == id }?.isConnected ?? true
             return node
         }
-        var nodes = self.peers.map {
+        var nodes = self.roster.peers.map {
             node($0.member.node, isAvailable: $0.isConnected && !$0.isUnreachable && !self.hasAnnouncedStop($0))
         }
-        nodes.append(node(me, isAvailable: !self.isStopping))
+        nodes.append(node(me, isAvailable: !self.turn.isStopping))
         nodes.sort { $0.id < $1.id }
-        let served = (self.guests[space] ?? self.groups[space] as Entrance?)?.servedBy
+        let served = (self.table.guests[space] ?? self.table.groups[space] as Entrance?)?.servedBy
         var topology = Topology(me: me, nodes: nodes, leader: served?.leader)
         topology.term = served?.term ?? 0
-        topology.isCutOff = self.outage.affects(space)
+        topology.isCutOff = self.outages.outage.affects(space)
         return topology
     }
 

@@ -41,9 +41,9 @@ final class MemoryDisk {
         if core.effects.journalTicket > 0 { core.journalCompleted(core.effects.journalTicket, bytes: 0) }
         if let (bytes, version) = core.effects.peerRuns {
             self.peerRuns = try! PeerRuns(file: bytes)
-            core.peerRunsDurable(version)
+            core.proof.peerRunsDurable(version)
         }
-        if let (_, number) = core.effects.openIncidents { core.openIncidentsDurable(number) }
+        if let (_, number) = core.effects.openIncidents { core.reporter.openIncidentsDurable(number) }
     }
 
     private static func apply(_ record: JournalRecord, to group: inout RecoveredGroup) {
@@ -66,21 +66,21 @@ final class MemoryDisk {
         case .begin(let group, let mark): self.unfinished[group] = Snapshot(mark: mark)
         case .block(let group, let bytes):
             self.unfinished[group]!.blocks.append(bytes)
-            core.snapshotBlockWritten(group)
+            core.state.checkpoints.snapshotBlockWritten(group)
         case .finish(let group):
             let snapshot = self.unfinished.removeValue(forKey: group)!
             self.snapshots[group, default: [:]][snapshot.mark.index] = snapshot
-            core.snapshotDurable(group, index: snapshot.mark.index, digest: snapshot.digest)
+            core.state.judge.snapshotDurable(group, index: snapshot.mark.index, digest: snapshot.digest)
         case .read(let group, let index, let offset, let member, _, _):
             let file = self.snapshots[group]![index]!.file
-            core.snapshotRead(
+            core.state.sender.snapshotRead(
                 group, index: index, offset: offset, size: UInt64(file.count), bytes: Array(file[Int(offset)...]),
                 for: member)
         case .stage(let piece):
             // `read` sends a whole file in one piece.
             let snapshot = Snapshot(mark: piece.mark, blocks: try! SnapshotFormat.read(piece.bytes).blocks)
             self.snapshots[piece.group, default: [:]][piece.mark.index] = snapshot
-            core.snapshotStaged(
+            core.state.receiver.snapshotStaged(
                 piece.group, index: piece.mark.index, nextOffset: piece.size, isWhole: true, isDamaged: false)
         case .load(let group, let mark, let number):
             let snapshot = self.snapshots[group]![mark.index]!
@@ -88,11 +88,12 @@ final class MemoryDisk {
                 for (position, block) in (snapshot.blocks + [[]]).enumerated() {
                     let digest = position == snapshot.blocks.count ? snapshot.digest : nil
                     try block.withUnsafeBytes {
-                        try core.snapshotLoaded(group, number: number, block: $0, isLast: digest != nil, digest: digest)
+                        try core.state.receiver.snapshotLoaded(
+                            group, number: number, block: $0, isLast: digest != nil, digest: digest)
                     }
                 }
             } catch {
-                core.snapshotUnreadable(group, number: number, reason: "\(error)")
+                core.state.healer.snapshotUnreadable(group, number: number, reason: "\(error)")
             }
         // The rest deletes files, or follows a failure, which ends the run.
         default: break

@@ -89,7 +89,7 @@ final class SimulatedCluster {
         repeat {
             if self.now > deadline { self.checker.fail(.noProgress, "no recovery within 30 s of simulated time") }
             try self.run(for: Self.step)
-        } while self.nodes.contains { $0.core?.isReady != true }
+        } while self.nodes.contains { $0.core?.reporter.isReady != true }
             || Set(self.nodes.map { $0.core?.appliedIndex(of: .default) }).count > 1
     }
 
@@ -106,7 +106,7 @@ final class SimulatedCluster {
         node.core = NodeCore(
             configuration, recovered: node.disk.groups, detector: FailureDetector(.init()), now: self.now)
         self.turn(node) { core in
-            for (group, mark, number) in core.snapshotsToLoad {
+            for (group, mark, number) in core.state.loader.snapshotsToLoad {
                 node.disk.perform(.load(group, mark, number: number), for: core)
             }
         }
@@ -121,7 +121,7 @@ final class SimulatedCluster {
                     node.core?.peerConnected(other.member, history: other.disk.history)
                 } else if node.peers.remove(other.id) != nil {
                     node.core?.peerDisconnected(other.id)
-                    if other.core == nil { node.core?.peerRefused(other.id) }
+                    if other.core == nil { node.core?.peerWatch.peerRefused(other.id) }
                 }
             }
         }
@@ -141,9 +141,9 @@ final class SimulatedCluster {
             for node in self.nodes {
                 self.turn(node) { core in
                     for other in self.nodes where node.peers.contains(other.id) {
-                        core.heard(other.id, other.core!.beat(to: node.id), at: self.now)
+                        core.peerWatch.heard(other.id, other.core!.peerWatch.beat(to: node.id), at: self.now)
                     }
-                    core.judgeSilence()
+                    core.peerWatch.judgeSilence()
                     core.tick()
                 }
             }

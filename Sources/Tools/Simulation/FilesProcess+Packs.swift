@@ -17,7 +17,7 @@ extension FilesProcess {
     private func nextDraft() -> (PackDraft, ChunkPurpose)? {
         guard let machine = self.core.appliedState(of: self.group) as? FilesMachine else { return nil }
         let packBytes = SmallObjects.packBytes
-        let (work, view) = (machine.nextToPack(packBytes: packBytes), self.core.contentsView)
+        let (work, view) = (machine.nextToPack(packBytes: packBytes), self.core.contents.contentsView)
         // Out of turn too, as when nodes disagree about who is reachable.
         guard
             self.packingTurn.isDue(work, at: self.node.member, of: self.group, view, now: self.now)

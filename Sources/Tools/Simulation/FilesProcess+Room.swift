@@ -10,7 +10,7 @@ extension FilesProcess {
         self.after(.milliseconds(100)) {
             self.rooms.forgetOldReports(now: self.now)
             self.rooms.report(self.disk.room, of: self.node.member.node, now: self.now)
-            for member in self.core.contentsView.reachable where member != self.node.member {
+            for member in self.core.contents.contentsView.reachable where member != self.node.member {
                 self.call(member) { (peer, answer: @escaping (DiskRoom) -> Void) in
                     answer(peer.disk.room)
                 } done: { room in
@@ -25,7 +25,7 @@ extension FilesProcess {
         guard self.world.hasSmallChunkDisks else { return BucketRoom(available: .max) }
         let placement = self.header?.placement ?? Placement()
         var room = BucketRoom(
-            available: self.rooms.available(in: placement, reachable: self.core.contentsView.reachable))
+            available: self.rooms.available(in: placement, reachable: self.core.contents.contentsView.reachable))
         guard let machine = self.core.appliedState(of: self.group) as? FilesMachine else { return room }
         room.loose = machine.looseBytes * BucketCleanup.scale
         room.packs = self.core.agreedVersion >= Feature.packs.version
@@ -45,7 +45,7 @@ extension FilesProcess {
             let machine = self.core.appliedState(of: self.group) as? FilesMachine
         else { return false }
         let isShort = self.bucketRoom.isShort
-        let isPacker = self.core.contentsView.packer(of: self.group) == self.node.member
+        let isPacker = self.core.contents.contentsView.packer(of: self.group) == self.node.member
         let decision = self.surveyTurn.decide(machine.wear, isShortOfRoom: isShort, isPacker: isPacker, now: self.now)
         // Out of turn too, as runs are short.
         guard decision == .now || decision == .later && self.world.random.chance(1, in: 8) else { return false }

@@ -151,7 +151,7 @@ final class FilesProcess {
     ) throws {
         let chunks = lengths.compactMap { length in
             self.writer.nextName(
-                in: self.header?.placement ?? Placement(), reachable: self.core.contentsView.reachable,
+                in: self.header?.placement ?? Placement(), reachable: self.core.contents.contentsView.reachable,
                 full: self.rooms.full(for: purpose)
             )
             .map {
@@ -220,11 +220,11 @@ final class FilesProcess {
 
     private func reconcile() {
         self.rest = nil
-        var view = self.core.contentsView
+        var view = self.core.contents.contentsView
         if self.bug == .collectsUnarchived { view.unarchivedSince = nil }
         var progress = self.reconciler.progress
         if self.bug == .countsWithoutChunks { (progress.round, progress.missing) = (view.round, 0) }
-        self.core.contentsChanged(progress, of: self.group)
+        self.core.contents.contentsChanged(progress, of: self.group)
         if self.isWoken { self.reconciler.wake() }
         if self.isDamaged { self.reconciler.damaged() }
         (self.isWoken, self.isDamaged) = (false, false)

@@ -5,7 +5,7 @@ import Replication
 
 extension Trace {
     /// Everything that a turn has put out, except its messages: the network mixes those in once they are encoded.
-    mutating func mix(_ effects: borrowing NodeEffects) {
+    mutating func mix(_ effects: NodeEffects) {
         self.mix(effects.journalTicket << 2 | (effects.beginsSegment ? 2 : 0) | (effects.hasNewRegister ? 1 : 0))
         for record in effects.records { self.mix(record) }
         self.mix(effects.replyBytes)

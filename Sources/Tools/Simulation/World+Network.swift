@@ -39,14 +39,16 @@ extension World {
             // Its kernel accepts; nobody shakes hands, and after 2 s the dialler closes.
             return self.now - since < .seconds(2) ? again() : end(after: 0, .unanswered)
         }
-        let areAcquainted = peer.core!.isKnown(node.member.node) && node.core!.isKnown(peer.member.node)
-        let use = areAcquainted ? peer.core!.numberUse(node.member, node.identity.history) : .free
+        let areAcquainted = peer.core!.roster.isKnown(node.member.node) && node.core!.roster.isKnown(peer.member.node)
+        let use = areAcquainted ? peer.core!.peerWatch.numberUse(node.member, node.identity.history) : .free
         if !areAcquainted || use != .free {
             if use == .taken { self.after(back) { $0.numberTaken(node, by: peer, number: number) } }
             return end(after: back, .declined)
         }
         // Another process answers where the peer did: that one is gone.
-        if node.core!.numberUse(peer.member, peer.identity.history) == .taken { return end(after: back, .refused) }
+        if node.core!.peerWatch.numberUse(peer.member, peer.identity.history) == .taken {
+            return end(after: back, .refused)
+        }
         if purpose == .probe {
             self.dial(peer, node, peer.peers[node.index].dialling.wasProbed(now: peer.instant(at: self.now)))
             return end(after: back, .answered)
@@ -62,7 +64,7 @@ extension World {
     private func numberTaken(_ node: SimulatedNode, by peer: SimulatedNode, number: UInt64) {
         guard node.isRunning, !node.isPaused, node.peers[peer.index].dial == number else { return }
         self.begin(node)
-        node.core!.numberTaken(by: peer.member.node)
+        node.core!.peerWatch.numberTaken(by: peer.member.node)
         self.scheduleTurn(node)
     }
 
@@ -77,7 +79,7 @@ extension World {
         if step.isGone {
             self.note(.refused, node, UInt64(peer.number))
             self.begin(node)
-            node.core!.peerRefused(peer.member.node)
+            node.core!.peerWatch.peerRefused(peer.member.node)
             self.scheduleTurn(node)
         }
         if let pause = step.pause { self.after(pause, .dialPause(node.index, life: node.life, to: peer.index)) }
@@ -170,8 +172,8 @@ extension World {
     /// The handshake is done on this side.
     private func shaken(_ node: SimulatedNode, _ connection: SimulatedConnection, _ end: Int, _ hello: Hello) {
         let peer = self.nodes[hello.node]
-        let use = node.core!.numberUse(hello.member, hello.history)
-        if use != .free || !node.core!.isKnown(hello.member.node) {
+        let use = node.core!.peerWatch.numberUse(hello.member, hello.history)
+        if use != .free || !node.core!.roster.isKnown(hello.member.node) {
             self.sendEnd(connection, from: end)
             if end == 0 {
                 self.dialEnded(node, peer, number: connection.dial, use == .taken ? .refused : .declined)
@@ -340,12 +342,12 @@ extension World {
         for peer in self.nodes where peer !== node {
             let isLost = self.happens(.heartbeatLoss)
             let arrival = self.now + self.network.delay(node.index, peer.index, &self.random)
-            guard !isLost, peer.isRunning, node.core!.isKnown(peer.member.node),
+            guard !isLost, peer.isRunning, node.core!.roster.isKnown(peer.member.node),
                 !self.network.losesDatagrams(node.index, peer.index)
             else { continue }
             // A socket's buffer holds so many and no more.
             guard peer.peers[node.index].beats.count < 256 else { continue }
-            var beat = node.core!.beat(to: peer.member.node)
+            var beat = node.core!.peerWatch.beat(to: peer.member.node)
             beat.coreAge = self.now - node.lastTurn
             beat.syncAge = syncAge
             peer.peers[node.index].beats.append((arrival, beat))
@@ -357,21 +359,21 @@ extension World {
     func readHeartbeats(_ node: SimulatedNode) {
         for peer in self.nodes where peer !== node {
             if self.network.isBusy(node.index, peer.index, now: self.now) {
-                node.core!.isBusy(peer.member.node, for: Self.tickInterval)
+                node.core!.peerWatch.isBusy(peer.member.node, for: Self.tickInterval)
             }
             let before = node.peers[peer.index].heardAt
             while let (at, said) = node.peers[peer.index].beats.first, at <= self.now {
                 node.peers[peer.index].beats.removeFirst()
                 node.peers[peer.index].heardAt = at
-                node.core!.discover(peer.member)
+                node.core!.proof.discover(peer.member)
                 var beat = said
                 // A planted bug: whoever leads takes its own clock for everybody's.
                 if self.options.bug == .followsOneClock { beat.wall = node.wall(at: at) }
-                node.core!.heard(peer.member.node, beat, at: node.instant(at: at))
+                node.core!.peerWatch.heard(peer.member.node, beat, at: node.instant(at: at))
                 // A machine that lost its power ended no connection: ours leads to a process that is gone, and where we have
                 // nothing to send nobody will ever say so. The later run's beat does.
                 if let link = node.peers[peer.index].link, beat.run != node.peers[peer.index].linkRun,
-                    at > node.peers[peer.index].linkedAt, !node.core!.isThere(peer.member.node)
+                    at > node.peers[peer.index].linkedAt, !node.core!.roster.isThere(peer.member.node)
                 {
                     let end = link.end(of: node.index)
                     self.connectionEnded(node, link, end)
@@ -392,7 +394,7 @@ extension World {
                 self.dial(node, peer, node.peers[peer.index].dialling.heardAgain())
             }
         }
-        node.core!.judgeSilence()
+        node.core!.peerWatch.judgeSilence()
         let begun = node.journal?.oldestUnfinishedSync
         node.core!.judgeOwnDisk(syncAge: begun.map { node.instant(at: self.now) - $0 } ?? 0)
     }

@@ -134,7 +134,7 @@ extension World {
 
         self.begin(node)
         self.archive?.started(node, with: configuration)
-        for (group, mark, number) in node.core!.snapshotsToLoad {
+        for (group, mark, number) in node.core!.state.loader.snapshotsToLoad {
             self.add(.action(.load(group, mark, number: number)), to: node)
         }
         self.noteOwedChunks(of: node)

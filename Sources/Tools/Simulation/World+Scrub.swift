@@ -30,14 +30,14 @@ extension World {
         for case .snapshot(let group, let index, _) in found {
             _ = node.snapshots!.shelves.doubt(self.badPages(of: group, at: index, on: node) ?? [], of: group)
         }
-        for rot in found { node.core!.rotten(rot, window: 0) }
+        for rot in found { node.core!.state.scrub.rotten(rot, window: 0) }
         self.scheduleTurn(node)
     }
 
     /// All that is bad on a running node's disk, of what it needs.
     private func rot(on node: SimulatedNode) -> [Rot] {
         var found: [Rot] = []
-        for (group, mark) in node.core!.namedSnapshots {
+        for (group, mark) in node.core!.state.checkpoints.namedSnapshots {
             let file = node.disk.file(SimulatedSnapshots.name(group, mark.index))
             let pages = group == self.database?.group ? self.badPages(of: group, at: mark.index, on: node) : []
             guard pages != [] || file.flatMap({ try? SnapshotFormat.read($0.bytes) })?.mark != mark else { continue }
@@ -53,7 +53,7 @@ extension World {
                 found.append(.file(file, reason: reason))
             }
         }
-        for name in node.core!.keptTails where self.options.bug != .losesTails {
+        for name in node.core!.tails.keptTails where self.options.bug != .losesTails {
             let bytes = node.disk.file("quarantine/" + name)?.bytes ?? []
             if (try? Quarantine.decode(bytes)) == nil { found.append(.tail(name: name, reason: "it is gone or bad")) }
         }

@@ -36,16 +36,16 @@ extension World {
         let core = node.core!
         switch done {
         case .peerRunsReplaced(let version, let isDurable):
-            if isDurable { core.peerRunsDurable(version) } else { core.peerRunsFailed(version) }
+            if isDurable { core.proof.peerRunsDurable(version) } else { core.proof.peerRunsFailed(version) }
         case .openIncidentsReplaced(let number, let isDurable):
             if isDurable {
                 self.noteIncidents(of: node)
-                core.openIncidentsDurable(number)
+                core.reporter.openIncidentsDurable(number)
             } else {
-                core.openIncidentsFailed(number)
+                core.reporter.openIncidentsFailed(number)
             }
         case .rewritten(let file, let bytes):
-            core.fileRewritten(file, bytes: bytes)
+            core.state.scrub.fileRewritten(file, bytes: bytes)
         case .result(let result):
             if case .durable(let group, let index, _, _) = result {
                 self.note(.snapshotDone, node, group.rawValue, index)
@@ -55,16 +55,17 @@ extension World {
         case .loaded(let group, let index, let number, let blocks, let digest, let pages):
             guard let blocks else {
                 try self.checkUnreadable(node, group, index)
-                core.snapshotUnreadable(group, number: number, reason: "it is gone or bad")
+                core.state.healer.snapshotUnreadable(group, number: number, reason: "it is gone or bad")
                 break
             }
             do {
                 for block in blocks {
                     try block.withUnsafeBytes {
-                        try core.snapshotLoaded(group, number: number, block: $0, isLast: false, digest: nil)
+                        try core.state.receiver.snapshotLoaded(
+                            group, number: number, block: $0, isLast: false, digest: nil)
                     }
                 }
-                try core.snapshotLoaded(
+                try core.state.receiver.snapshotLoaded(
                     group, number: number, block: UnsafeRawBufferPointer(start: nil, count: 0), isLast: true,
                     digest: digest, pages: pages)
             } catch {

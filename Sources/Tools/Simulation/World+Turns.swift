@@ -65,11 +65,13 @@ extension World {
         self.readHeartbeats(node)
         if self.options.bug == .hearsNoDoubt {
             // As if whoever is waited for had only been busy.
-            for peer in self.nodes where peer !== node { node.core!.isBusy(peer.member.node, for: .seconds(3600)) }
+            for peer in self.nodes where peer !== node {
+                node.core!.peerWatch.isBusy(peer.member.node, for: .seconds(3600))
+            }
         }
         node.lastAlive = node.wall(at: self.now)
         let isFull = if case .full = node.disk.condition { true } else { false }
-        node.core!.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
+        node.core!.disks.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
         self.measureRoom(of: node)
         self.archive?.ticked(node)
         node.core!.tick()
@@ -146,7 +148,7 @@ extension World {
                 self.after(1_000_000) { world in
                     guard node.life == life, node.isRunning, !node.isPaused else { return }
                     world.begin(node)
-                    node.core!.tailKept(group, after: index, isDurable: true)
+                    node.core!.state.rewinder.tailKept(group, after: index, isDurable: true)
                     world.scheduleTurn(node)
                 }
                 continue

@@ -19,7 +19,7 @@ extension AdminService {
 
     func withAgreedAccounts(_ completion: @escaping AdminCompletion, _ body: @escaping (AccountRecords) -> Void) {
         // In a cluster's first moments the version is about to rise.
-        let isSettled = { self.node.hasServed && !self.core.isVersionAboutToRise }
+        let isSettled = { self.node.hasServed && !self.core.table.isVersionAboutToRise }
         self.wait(atMost: .seconds(2), until: isSettled) { _ in
             self.withCurrentAccounts(completion) { records in
                 guard self.core.hasAgreed(on: .users) else {

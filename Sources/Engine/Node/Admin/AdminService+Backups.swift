@@ -94,7 +94,7 @@ extension AdminService {
         var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
         settings.copies = space.placement == nil ? self.spread(of: space)?.copies : Int(space.copies)
-        if space.shard != nil { settings.shards = self.core.parts(of: space).count }
+        if space.shard != nil { settings.shards = self.core.table.parts(of: space).count }
         if space.minCopies > 0 { settings.minCopies = Int(space.minCopies) }
         if space.strategy == .primaryBackup {
             let lag = space.maxLag

@@ -10,7 +10,7 @@ extension AdminService {
         guard word == nil || mode != nil else {
             return completion(.failure(.refused("the mode is on, leaders or off")))
         }
-        guard self.core.supports(.balancing) else {
+        guard self.core.table.supports(.balancing) else {
             return completion(.failure(.refused("balancing needs all nodes to be upgraded: see `kintsugi node list`")))
         }
         self.withAgreedAccounts(completion) { _ in
@@ -25,10 +25,10 @@ extension AdminService {
     }
 
     private var balanceStatus: BalanceStatus {
-        let pending = self.core.pendingBalance
+        let pending = self.core.control.balancer.pendingBalance
         func names(_ groups: [GroupID]) -> [String] { groups.map { self.node.name(of: $0) } }
         var status = BalanceStatus(
-            mode: "\(self.core.layout.mode)", settled: pending.isSettled, copies: names(pending.copies),
+            mode: "\(self.core.table.layout.mode)", settled: pending.isSettled, copies: names(pending.copies),
             leaders: names(pending.leaders), held: names(pending.held))
         status.leaderless = names(pending.leaderless)
         status.without_room = pending.withoutRoom.map {

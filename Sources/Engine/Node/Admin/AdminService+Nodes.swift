@@ -32,7 +32,7 @@ extension AdminService {
                     .spare where follows < spaces:
                     "joining"
                 case _ where !isUp: "down"
-                case _ where !self.core.hasContents(node.node): "recovering"
+                case _ where !self.core.contents.hasContents(node.node): "recovering"
                 case .drained: "drained"
                 case .spare: "spare"
                 case .member: node.node == self.node.identity.node ? self.state : "up"
@@ -41,7 +41,7 @@ extension AdminService {
             let version =
                 node.node == self.node.identity.node
                 ? WireCodec.highestVersion : peers.first { $0.node == node.node }?.version ?? 0
-            let zone = self.core.layout.zone(of: node.node)
+            let zone = self.core.table.layout.zone(of: node.node)
             var info = NodeInfo(
                 id: node.node.number, state: state, peer: peer, redis: self.redisAddress(of: node.node), spaces: votes,
                 leads: leads, version: Int(version), zone: zone == .unnamed ? nil : zone.description)
@@ -88,7 +88,7 @@ extension AdminService {
         self.node.followAuthority()
         var file = self.node.nodes
         // Earlier releases refuse a file with a line that they do not know.
-        file.password = self.core.supports(.authority) ? self.node.configuration.password : nil
+        file.password = self.core.table.supports(.authority) ? self.node.configuration.password : nil
         // A node with an authority in its join file requires TLS. Without one it still gets it from the catalog.
         if self.node.configuration.tls == nil { file.authority = ClusterSeed.Authority() }
         if self.core.register.version > 0 { file.follow(self.core.register) }
@@ -103,7 +103,7 @@ extension AdminService {
     ) {
         func refuse(_ reason: String) { reply(.failure(.refused(reason))) }
         var plan: NodeChangePlan
-        do throws(SpaceRefusal) { plan = try self.core.plan(change) } catch {
+        do throws(SpaceRefusal) { plan = try self.core.control.planner.plan(change) } catch {
             return reply(.failure(AdminError(error)))
         }
         if let (node, successor) = change.departure,

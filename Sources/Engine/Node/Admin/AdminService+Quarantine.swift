@@ -11,7 +11,7 @@ extension AdminService {
     func handle(_ request: QuarantineRequest, _ completion: @escaping AdminCompletion) {
         do throws(AdminError) {
             switch request {
-            case .list: completion(.success(.quarantine(json: self.core.tailsJSON())))
+            case .list: completion(.success(.quarantine(json: self.core.tails.tailsJSON())))
             case .show(let id): try self.show(id, completion)
             case .replay(let id, let isDryRun): try self.replay(id, isDryRun: isDryRun, completion)
             case .drop(let id):
@@ -25,7 +25,7 @@ extension AdminService {
 
     private func item(_ id: String) throws(AdminError) -> TailLedger.Item {
         guard id.hasPrefix("q-"), let number = UInt64(id.dropFirst(2)) else { throw QuarantineRequest.usage }
-        guard let item = self.core.tail(number) else {
+        guard let item = self.core.tails.tail(number) else {
             throw .refused("there is no \(id): `kintsugi quarantine list` shows the items")
         }
         return item
@@ -42,7 +42,7 @@ extension AdminService {
         let item = try self.item(id)
         let service = try self.service(for: item)
         self.readEntries(of: item, orFail: completion) { entries in
-            let writes = self.core.lostWrites(of: item, in: entries).flatMap { entry, command in
+            let writes = self.core.tails.lostWrites(of: item, in: entries).flatMap { entry, command in
                 service.describe(command.bytes).map {
                     QuarantineContents.Write(at: timestamp(entry.time), node: command.origin.number, command: $0)
                 }
@@ -62,7 +62,7 @@ extension AdminService {
             // Numbers of items recur in a cluster that imports the database.
             let batch = "\(id) of \(timestamp(entries.first?.time ?? WallTime(nanoseconds: 0)))"
             let writes = QuarantinedWrites(
-                commands: self.core.lostWrites(of: item, in: entries).map(\.command.bytes), group: item.group,
+                commands: self.core.tails.lostWrites(of: item, in: entries).map(\.command.bytes), group: item.group,
                 space: self.node.name(of: item.group), after: item.after, batch: batch, isDryRun: isDryRun)
             service.replay(writes) { result in
                 switch result {
@@ -79,9 +79,9 @@ extension AdminService {
         of item: TailLedger.Item, orFail completion: @escaping AdminCompletion,
         _ body: @escaping ([Quarantine.Record]) -> Void
     ) {
-        let kept = self.core.keptTails
+        let kept = self.core.tails.keptTails
         let names = Set(item.files.map(\.name)).filter(kept.contains).sorted()
-        let lacking = self.core.lackingTails.filter(item.files.contains)
+        let lacking = self.core.tails.lackingTails.filter(item.files.contains)
         // A node that answers has a file that this one is still fetching.
         guard !names.isEmpty, !lacking.contains(where: { self.core.isUp($0.node) }) else {
             return completion(.failure(self.referral(for: item)))
@@ -92,7 +92,7 @@ extension AdminService {
                 do { entries += try file.get() } catch {
                     self.node.begin()
                     self.node.scheduleTurn()
-                    self.core.rotten(.tail(name: name, reason: "\(error)"), window: 0)
+                    self.core.state.scrub.rotten(.tail(name: name, reason: "\(error)"), window: 0)
                     return completion(.failure(self.referral(for: item)))
                 }
             }

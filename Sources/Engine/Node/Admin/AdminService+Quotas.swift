@@ -16,7 +16,7 @@ extension AdminService {
             guard kind.rules.holdsKeys || policy == .noEviction else { return "only caches evict" }
         }
         guard settings.maxMemory ?? 0 >= 0 else { return "maxmemory is a number of bytes, or 0 for no quota" }
-        guard self.core.supports(.eviction) else {
+        guard self.core.table.supports(.eviction) else {
             return "quotas and eviction need all nodes to be upgraded: see `kintsugi node list`"
         }
         return nil
@@ -26,7 +26,7 @@ extension AdminService {
         guard let quota = settings.maxDisk else { return nil }
         guard kind.rules.diskUse != .log else { return "max-disk is for buckets and databases: a cache has maxmemory" }
         guard quota >= 0 else { return "max-disk is a number of bytes, or 0 for no limit" }
-        guard self.core.supports(.diskQuotas) else {
+        guard self.core.table.supports(.diskQuotas) else {
             return "max-disk needs all nodes to be upgraded: see `kintsugi node list`"
         }
         return nil
@@ -50,7 +50,7 @@ extension AdminService {
         let unconfirmed = Self.unconfirmedLimits(of: [space.name])
         guard space.rules.holdsKeys else {
             guard let quota = settings.maxMemory else { return completion(.success(space)) }
-            guard self.core.mayLimitSpaces else { return completion(.failure(unconfirmed)) }
+            guard self.core.memory.mayLimitSpaces else { return completion(.failure(unconfirmed)) }
             return self.node.change(.setQuota(name: space.name, bytes: UInt64(quota)), completion)
         }
         guard let cache = self.core.machine(of: space.group.id) as? any EvictingState else {
@@ -70,7 +70,7 @@ extension AdminService {
                 }
             }
         }
-        let parts = self.core.parts(of: space)
+        let parts = self.core.table.parts(of: space)
         var (awaited, failed) = (parts.count, [String]())
         for part in parts {
             self.node.write(command, to: part.group.id) { answer in
@@ -96,7 +96,7 @@ extension AdminService {
     func leaderlessShard(of name: String, setting settings: SpaceSettings) -> Space? {
         guard settings.hasLimits, let space = self.core.spaces.first(where: { $0.name == name }), space.shard != nil
         else { return nil }
-        return self.core.parts(of: space).first { self.core.status(of: $0).leader == nil }
+        return self.core.table.parts(of: space).first { self.core.table.status(of: $0).leader == nil }
     }
 }
 

@@ -11,7 +11,7 @@ extension AdminService {
         guard let mode = ReadMode(name: name) else { return "reads is quorum or lease" }
         guard mode == .lease else { return nil }
         guard strategy?.allowsLeases ?? true else { return SpaceTable.noLeases.description }
-        guard self.core.supports(.readLeases) else {
+        guard self.core.table.supports(.readLeases) else {
             return "read leases need all nodes to be upgraded: see `kintsugi node list`"
         }
         return nil

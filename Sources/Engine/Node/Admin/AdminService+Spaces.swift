@@ -67,13 +67,16 @@ extension AdminService {
             }
             let kind = self.core.spaces.first { $0.name == name }?.kind ?? .standard
             let chunkCopies = self.spreads(settings, kind) ? change.copies.take() : nil
-            if let refusal = self.core.refusal(of: change) ?? self.refusal(ofLimits: settings, for: kind)
+            if let refusal = self.core.control.planner.refusal(of: change) ?? self.refusal(
+                ofLimits: settings, for: kind)
                 ?? self.refusal(ofSpread: settings, for: kind) ?? self.refusal(ofReads: settings)
             {
                 return completion(.failure(.refused(refusal)))
             }
             change.reads = self.readMode(in: settings)
-            if settings.isForced != true, let shortage = self.core.lackOfRoom(for: change, chunkCopies: chunkCopies) {
+            if settings.isForced != true,
+                let shortage = self.core.control.planner.lackOfRoom(for: change, chunkCopies: chunkCopies)
+            {
                 return completion(.failure(.refused("\(shortage): add a node first, or pass --force")))
             }
             if let shard = self.leaderlessShard(of: name, setting: settings) {
@@ -112,12 +115,13 @@ extension AdminService {
     private func alter(
         _ change: SpaceTable.Change, until deadline: Instant, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
     ) {
-        self.node.change(self.core.command(for: change)) { outcome in
+        self.node.change(self.core.control.planner.command(for: change)) { outcome in
             let now = Clock.monotonic
             guard case .failure(let refusal) = outcome, refusal.description.hasSuffix(CatalogRefusal.copiesBehind),
                 now < deadline
             else { return answer(outcome) }
-            self.node.when({ self.core.areCopiesInSync(of: change.name) }, atMost: deadline - now) { isMet in
+            self.node.when({ self.core.control.planner.areCopiesInSync(of: change.name) }, atMost: deadline - now) {
+                isMet in
                 if isMet { self.alter(change, until: deadline, answer) } else { answer(outcome) }
             }
         }
@@ -151,9 +155,9 @@ extension AdminService {
     package var knownSpaces: [SpaceInfo] { self.infos(self.core.spaces) }
 
     private func infos(_ spaces: [Space]) -> [SpaceInfo] {
-        let zones = self.core.zones
+        let zones = self.core.table.zones
         return spaces.filter { !$0.isHidden }.map { space in
-            let shards = space.shard == nil ? [] : self.core.parts(of: space)
+            let shards = space.shard == nil ? [] : self.core.table.parts(of: space)
             var info = SpaceInfo(shards: shards.map { self.info($0, zones: zones) }) ?? self.info(space, zones: zones)
             if let behind = ShardDefinitions(of: space.group.id, at: self.node)?.behind, !behind.isEmpty {
                 info.shards_behind = behind
@@ -163,22 +167,22 @@ extension AdminService {
     }
 
     private func info(_ space: Space, zones: [(name: String, nodes: [NodeID])]) -> SpaceInfo {
-        let status = self.core.status(of: space)
+        let status = self.core.table.status(of: space)
         let nodes = space.placement?.wanted ?? self.core.nodes.map(\.node)
-        let record = self.core.copies(of: space.group.id)
+        let record = self.core.table.copies(of: space.group.id)
         let copies = space.placement?.wanted.count ?? record?.wanted ?? nodes.count
         let needed = record?.needed ?? space.needed(of: copies)
         let spread = self.spread(of: space)
         func isPresent(_ node: NodeID, for use: DiskRoom.Use = .log) -> Bool {
-            self.core.takesWrites(node, for: use) && !self.core.isRefilling(node)
+            self.core.disks.takesWrites(node, for: use) && !self.core.table.isRefilling(node)
         }
         // Spread chunks and supervised copies are on other nodes than the group's, and are counted apart.
         let use = spread == nil && !space.rules.isSupervised ? space.rules.diskUse : .log
         // A copy that is still being made does not count. The one that it replaces does, until then.
         let voters = space.placement?.members.voters
         let counting = (voters?.count == nodes.count ? voters!.map(\.node) : nodes).filter { node in
-            isPresent(node, for: use) && !self.core.isRefilling(node, among: status.members)
-                && voters?.contains { $0.node == node && !self.core.isAway($0) } != false
+            isPresent(node, for: use) && !self.core.table.isRefilling(node, among: status.members)
+                && voters?.contains { $0.node == node && !self.core.roster.isAway($0) } != false
         }
         // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         func marginOfCluster(without lost: [NodeID]) -> Int {
@@ -203,10 +207,10 @@ extension AdminService {
             survives: max(0, margin(without: [])), settled: space.placement?.isSettled ?? true,
             awaits: awaited.map(\.number),
             asked: asked)
-        let cache = space.rules.holdsKeys ? self.core.memoryUse(of: space.group.id) : nil
+        let cache = space.rules.holdsKeys ? self.core.memory.memoryUse(of: space.group.id) : nil
         info.maxmemory = cache?.quota ?? space.quota
         info.maxmemory_policy = cache?.policy.rawValue
-        if info.maxmemory != nil { info.maxmemory_used = self.core.quotaUsed(by: space.group.id) }
+        if info.maxmemory != nil { info.maxmemory_used = self.core.memory.quotaUsed(by: space.group.id) }
         info.disk_bytes = self.core.diskBytes(of: space.group.id)
         info.max_disk = space.diskQuota
         info.reads = space.reads.mode.name
@@ -224,7 +228,7 @@ extension AdminService {
 
     private func copy(of name: String) -> Result<AdminResponse, AdminError> {
         guard let space = self.core.spaces.first(where: { $0.name == name }),
-            let copy = self.core.copy(of: space.group.id)
+            let copy = self.core.control.recoverer.copy(of: space.group.id)
         else { return .failure(.refused("there is no space '\(name)'")) }
         return .success(
             .spaceCopy(SpaceCopy(leads: copy.leads, term: copy.term, index: copy.index, whole: copy.isWhole)))
@@ -235,10 +239,14 @@ extension AdminService {
             return completion(.failure(.refused("there is no space '\(name)'")))
         }
         let recovery: Recovery
-        do throws(CatalogRefusal) { recovery = try self.core.recovery(of: space, compared: compared) } catch {
+        do throws(CatalogRefusal) {
+            recovery = try self.core.control.recoverer.recovery(of: space, compared: compared)
+        } catch {
             return completion(.failure(.refused(error.description)))
         }
-        self.recordAcceptedLoss(self.core.change(by: recovery), completion) { self.carryOut(recovery, completion) }
+        self.recordAcceptedLoss(self.core.control.recoverer.change(by: recovery), completion) {
+            self.carryOut(recovery, completion)
+        }
     }
 
     private func carryOut(_ recovery: Recovery, _ completion: @escaping AdminCompletion) {

@@ -11,13 +11,13 @@ extension AdminService {
 
     /// Whether the settings ask for copies of contents. The catalog does not hear of those.
     func spreads(_ settings: SpaceSettings, _ kind: SpaceKind) -> Bool {
-        kind.rules.isBucket && settings.copies != nil && self.core.supports(.spreadChunks)
+        kind.rules.isBucket && settings.copies != nil && self.core.table.supports(.spreadChunks)
     }
 
     func refusal(ofSpread settings: SpaceSettings, for kind: SpaceKind) -> String? {
         guard self.spreads(settings, kind), let copies = settings.copies else { return nil }
         if settings.minCopies ?? 0 > copies { return "min-copies is not more than copies" }
-        return self.core.refusal(ofCopies: copies, under: .consensus)
+        return self.core.control.planner.refusal(ofCopies: copies, under: .consensus)
     }
 
     func setSpread(

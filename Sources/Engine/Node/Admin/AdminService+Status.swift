@@ -9,13 +9,13 @@ import Transport
 
 extension AdminService {
     func status() -> NodeStatus {
-        let (node, spaces, contents) = (self.node, self.core.spaces, self.core.contentsProgress)
+        let (node, spaces, contents) = (self.node, self.core.spaces, self.core.contents.contentsProgress)
         let names = Dictionary(spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
         let groups = self.core.groupStatus.map { group in
             var status = NodeStatus.Group(
                 group: names[group.id] ?? "\(group.id)", role: group.roleName, era: group.term.era,
                 term: group.term.numberInEra, commit: group.commit, applied: group.applied)
-            if let space = self.core.supervision(of: group.id) {
+            if let space = self.core.book.supervision(of: group.id) {
                 status.role = space.isServing && space.primary == node.identity.node ? "primary" : "follower"
                 status.term = space.term.numberInEra
             }
@@ -41,14 +41,15 @@ extension AdminService {
         let disk = self.diskFault?.text ?? "well"
         let chunks = NodeStatus.Chunks(
             missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
-        let unserved = node.hasServed ? self.core.unservedSpaces : spaces
+        let unserved = node.hasServed ? self.core.outages.unservedSpaces : spaces
         var status = NodeStatus(
             id: node.identity.node.number, state: self.state, disk: disk, run: node.identity.run, groups: groups,
             spaces: spaces.map(\.name), peers: peers, certificate: certificate,
-            full: self.core.isMemoryFull,
-            clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
+            full: self.core.memory.isMemoryFull,
+            clock_ahead_ms: self.core.eligibility.clockAhead.map { $0 / 1_000_000 }, listeners: listeners,
+            chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
-        if self.core.slowDisk.isSlow { status.is_disk_slow = true }
+        if self.core.disks.slowDisk.isSlow { status.is_disk_slow = true }
         status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
@@ -56,16 +57,19 @@ extension AdminService {
 
     /// A disk without free space counts as full, although the journal may still have preallocated room.
     private var diskFault: DiskHealth.Fault? {
-        self.core.contentsProgress.isDiskFull ? .full : self.core.disk.fault ?? (self.core.lacksFreeSpace ? .full : nil)
+        self.core.contents.contentsProgress.isDiskFull
+            ? .full : self.core.disks.disk.fault ?? (self.core.disks.lacksFreeSpace ? .full : nil)
     }
 
     /// This node's, in a word.
     var state: String {
         if self.diskFault != nil { return "sick" }
-        if self.node.hasServed, !self.core.reachesMajority || self.core.outage.lacksMajority { return "cut-off" }
+        if self.node.hasServed, !self.core.reachesMajority || self.core.outages.outage.lacksMajority {
+            return "cut-off"
+        }
         if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
-        if self.node.hasServed, !self.core.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
-        return self.node.hasServed && self.core.isReadyForOthers ? "up" : "starting"
+        if self.node.hasServed, !self.core.book.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
+        return self.node.hasServed && self.core.reporter.isReadyForOthers ? "up" : "starting"
     }
 
     /// Empty if unknown.
@@ -77,7 +81,7 @@ extension AdminService {
     func scrub(now startsPass: Bool) -> ScrubStatus {
         let wanted = startsPass ? self.node.scrubber.begin() : nil
         let progress = self.node.scrubber.progress
-        let counts = self.core.rotCounts
+        let counts = self.core.book.rotCounts
         let (now, wall) = (Clock.now, Clock.wall)
         func age(_ time: UInt64) -> UInt64 { now - min(now, Instant(nanoseconds: time)) }
         func date(_ time: UInt64) -> String {

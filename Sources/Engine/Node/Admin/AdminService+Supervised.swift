@@ -65,7 +65,8 @@ extension AdminService {
     ) {
         let copy = supervisor.copy(of: group)
         // The supervisor refuses such a request, or the space has never served.
-        guard copy.whole, !copy.leads, let last = self.core.supervision(of: group), let former = last.primary else {
+        guard copy.whole, !copy.leads, let last = self.core.book.supervision(of: group), let former = last.primary
+        else {
             return supervisor.recover(group, completion)
         }
         let change = Incident.GroupChange(group: group, from: former, to: self.node.identity.node, term: last.term + 1)
@@ -97,7 +98,7 @@ extension AdminService {
             case .success(let space):
                 supervisor.configure(space.group.id, settings, isNew: true) { error in
                     guard let error else { return self.finish(settings, of: space, completion) }
-                    guard error.kind == .refused, !self.core.hasDropped(space.group.id) else {
+                    guard error.kind == .refused, !self.core.table.hasDropped(space.group.id) else {
                         return completion(.failure(error))
                     }
                     self.node.change(.drop(name: name)) { _ in completion(.failure(error)) }

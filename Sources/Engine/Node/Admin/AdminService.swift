@@ -56,11 +56,13 @@ package struct AdminService {
     }
 
     private func resume() -> Result<AdminResponse, AdminError> {
-        guard let status = self.core.rollbackStatus else { return .success(.resumed(ResumeOutcome(resumes: false))) }
+        guard let status = self.core.proof.rollbackStatus else {
+            return .success(.resumed(ResumeOutcome(resumes: false)))
+        }
         guard status.mayContinue else {
             return .failure(.refused("the nodes that are present are no majority: \(self.node.rollbackAdvice ?? "")"))
         }
-        self.core.acceptLoss()
+        self.core.proof.acceptLoss()
         return .success(.resumed(ResumeOutcome(resumes: true, aside: status.absent.map(\.number))))
     }
 
@@ -69,7 +71,7 @@ package struct AdminService {
         guard let group = groups.first(where: { self.node.name(of: $0) == name }) else {
             return .failure(.refused("no group is called '\(name)'"))
         }
-        if self.core.supervision(of: group) != nil, let supervisor = self.node.supervisor {
+        if self.core.book.supervision(of: group) != nil, let supervisor = self.node.supervisor {
             return supervisor.transfer(group, to: number)
         }
         if let number {
@@ -83,8 +85,10 @@ package struct AdminService {
         }
         let successor = number.map { NodeID(requested: $0) }
         // The transfer does not wait for this, because a space can have a majority while the cluster has none.
-        if let hold = self.core.hold(group, at: successor) { self.node.write(hold.encoded(), to: .system) { _ in } }
-        guard let leader = self.core.transfer(group, to: successor) else {
+        if let hold = self.core.control.balancer.hold(group, at: successor) {
+            self.node.write(hold.encoded(), to: .system) { _ in }
+        }
+        guard let leader = self.core.table.transfer(group, to: successor) else {
             return .failure(AdminError(.noQuorum, "the group '\(name)' has no known leader"))
         }
         return .success(.transfer(TransferOutcome(group: name, from: leader.number, to: number)))

@@ -33,12 +33,12 @@ struct ArchiveService {
             supervisor.answer(questions) { reply(.success($0.encoded)) }
         case .borrow(let group, let index): self.lend(group, holding: index, reply)
         case .read(let loan):
-            let needsRoom = self.node.core.room.isShort(for: .contents)
+            let needsRoom = self.node.core.disks.room.isShort(for: .contents)
             self.node.snapshots.read(loan: loan, needsRoom: needsRoom, self.onCoreLoop(reply))
         case .query(let group, let query):
             guard self.isBucket(group) else { return reply(Self.later("there is no such bucket")) }
             // A fenced node answers no read, and its state no longer changes.
-            guard !self.node.core.outage.isFenced else {
+            guard !self.node.core.outages.outage.isFenced else {
                 let local = query.withUnsafeBytes { self.node.core.localRead($0, in: group) }
                 return reply(local.isEmpty ? Self.later("the bucket is being loaded") : .success(local))
             }
@@ -61,7 +61,7 @@ struct ArchiveService {
     }
 
     private func lend(_ group: GroupID, holding index: LogIndex, _ reply: @escaping ArchiveReply) {
-        switch self.node.core.snapshot(of: group, holding: index) {
+        switch self.node.core.state.checkpoints.snapshot(of: group, holding: index) {
         case .underWay: reply(.success(SnapshotLoan?.none.encoded))
         case .hindered: reply(Self.later("its node cannot take a snapshot now"))
         case .gone: reply(Self.later("its node no longer has a copy"))

@@ -48,7 +48,7 @@ package struct NodeBudget: Sendable {
         self.level.takesWrites(for: .contents) && self.level.room.available(for: .contents) >= copy.disk / 2
     }
 
-    /// The rule that writes obey (`NodeCore.share`). The largest space meets it first.
+    /// The rule that writes obey (`MemoryKeeper.share`). The largest space meets it first.
     private var share: Int { MemoryLevel.share(of: self.maxMemory - (self.pinned - self.largestPinned)) }
 
     private var hasMemory: Bool { self.memory < self.maxMemory && self.largestPinned < self.share }

@@ -11,12 +11,16 @@ import Replication
 /// | the catalog's permission to skip | proposes the skip entry, if it leads |
 /// | that entry agreed | leaves the command out, and goes on |
 /// | that its program is another one | withdraws its testimony, and tries the command again |
-package final class Containment {
+package final class Containment: CorePart {
     private static let pauseBeforeAsking = Nanoseconds.milliseconds(500)
     /// Halted replicas cannot confirm the snapshot that they wait for.
     private static let patienceForConfirmation = Nanoseconds.seconds(2)
 
-    private unowned let core: NodeCore
+    private let book: IncidentBook
+    private let proof: DiskProof
+    private let confirmer: Confirmer
+    private let tails: TailKeeper
+    private let state: StateKeeper
     private var history: CrashHistory
     /// Commands that this run has left out, until the catalog has that.
     private var skipped: [CrashLedger.Command] = []
@@ -25,23 +29,27 @@ package final class Containment {
     /// By the groups' ticks, since the last report.
     private var hasHalted = false
     private var bans: [Ban] = [] {
-        didSet { if self.bans != oldValue { self.core.effects.events.append(.bansChanged(self.bans)) } }
+        didSet { if self.bans != oldValue { self.effects.events.append(.bansChanged(self.bans)) } }
     }
 
-    private var ledger: CrashLedger { self.core.catalog.crashes }
-    private var me: NodeID { self.core.configuration.me.node }
+    private var ledger: CrashLedger { self.catalog.crashes }
+    private var me: NodeID { self.configuration.me.node }
 
-    init(_ history: CrashHistory, in core: NodeCore) {
+    init(
+        _ table: GroupTable, history: CrashHistory, book: IncidentBook, proof: DiskProof, confirmer: Confirmer,
+        tails: TailKeeper, state: StateKeeper
+    ) {
         self.history = history
-        self.core = core
+        (self.book, self.proof, self.confirmer, self.tails, self.state) = (book, proof, confirmer, tails, state)
+        super.init(table)
     }
 
-    var delaysService: Bool { self.history.delaysService && self.core.hasAgreed(on: .crashContainment) }
+    var delaysService: Bool { self.history.delaysService && self.table.hasAgreed(on: .crashContainment) }
 
     /// The commands that replicas wait before, in the order of their logs.
     package var openCases: [CrashLedger.Case] {
         let open = self.ledger.cases.filter { subject in
-            !subject.isSkipped && !self.core.hasDropped(subject.command.group)
+            !subject.isSkipped && !self.table.hasDropped(subject.command.group)
                 && self.holders(of: subject.command.group).contains { subject.testimony(of: $0) != nil }
         }
         return open.sorted { $0.command.point < $1.command.point }
@@ -50,16 +58,16 @@ package final class Containment {
     /// Whether it is the first command that its space waits before, and no running replica is left to get past it.
     package func needsOperator(_ subject: CrashLedger.Case) -> Bool {
         let cases = self.cases(holdingUp: subject.command.group)
-        let running = self.holders(of: subject.command.group).filter(self.core.isUp)
+        let running = self.holders(of: subject.command.group).filter(self.roster.isUp)
         return cases.first == subject && !subject.maySkip
             && running.allSatisfy { node in cases.contains { $0.testimony(of: node) != nil } }
     }
 
     private func cases(holdingUp group: GroupID) -> [CrashLedger.Case] {
-        self.openCases.filter { $0.command.group == group && $0.halted.contains { self.core.isUp($0.node) } }
+        self.openCases.filter { $0.command.group == group && $0.halted.contains { self.roster.isUp($0.node) } }
     }
 
-    private func holders(of group: GroupID) -> [NodeID] { self.core.catalog.holders(of: group).nodes }
+    private func holders(of group: GroupID) -> [NodeID] { self.catalog.holders(of: group).nodes }
 
     // MARK: Following the catalog
 
@@ -70,32 +78,31 @@ package final class Containment {
     }
 
     func followCatalog() {
-        self.bans = self.core.catalog.bans(at: self.core.wall)
-        for group in self.core.groups { self.inform(group) }
+        self.bans = self.catalog.bans(at: self.wall)
+        for group in self.table.groups { self.inform(group) }
     }
 
     private func inform(_ group: Group) {
-        guard let guarded = group.crashGuard, self.core.isCatalogCurrent else { return }
+        guard let guarded = group.crashGuard, self.table.isCatalogCurrent else { return }
         let before = guarded.suspects
         guarded.bans = self.bans
         guarded.follow(
             suspects: self.history.suspects(in: group.id, by: self.ledger),
-            rosterVersion: self.core.catalog.holders(of: group.id).version)
-        if let name = self.core.space(of: group.id)?.name { guarded.recorder.record(name: name) }
+            rosterVersion: self.catalog.holders(of: group.id).version)
+        if let name = self.table.space(of: group.id)?.name { guarded.recorder.record(name: name) }
         guard guarded.suspects != before || guarded.needsReadIndex else { return }
         group.isDue = true
-        self.core.effects.wantsTurn = true
+        self.effects.wantsTurn = true
     }
 
     func askForReadIndex(of group: Group) {
-        let (ticket, now) = (self.core.lastReadTicket + 1, self.core.now)
-        guard group.servedBy != nil, self.core.identity.isProven,
+        let (ticket, now) = (self.turn.lastReadTicket + 1, self.now)
+        guard group.servedBy != nil, self.proof.identity.isProven,
             group.crashGuard?.asks(
-                group.replica.leader, ticket: ticket, now: now, patience: self.core.patienceForAnswer)
+                group.replica.leader, ticket: ticket, now: now, patience: self.roster.patienceForAnswer)
                 == true
         else { return }
-        self.core.lastReadTicket = ticket
-        group.replica.read(ticket: ticket, now: now, into: &group.effects)
+        group.replica.read(ticket: self.turn.nextTicket(), now: now, into: &group.effects)
     }
 
     // MARK: Applying
@@ -107,16 +114,16 @@ package final class Containment {
             return false
         }
         group.crashGuard?.leaveOut(command.key)
-        self.core.effects.events.append(.commandSkipped(group.id, command.index, command.key))
+        self.effects.events.append(.commandSkipped(group.id, command.index, command.key))
         self.skipped.append(command)
-        if !self.core.keptTails.contains(command.fileName) { self.quarantine(command, bytes, at: group.appliedTime) }
+        if !self.tails.keptTails.contains(command.fileName) { self.quarantine(command, bytes, at: group.appliedTime) }
         return true
     }
 
     func halt(_ group: Group, _ reason: Halt.Reason) {
         group.halt = Halt(reason: reason)
         group.isMidEntry = true
-        self.core.effects.events.append(.halted(group.id, group.appliedIndex + 1, hasMissedSkip: reason == .missedSkip))
+        self.effects.events.append(.halted(group.id, group.appliedIndex + 1, hasMissedSkip: reason == .missedSkip))
     }
 
     /// As an entry with no other command.
@@ -130,10 +137,10 @@ package final class Containment {
         CommandsPayload.append(block, to: &payload)
         let entry = Entry(
             group: command.group, index: command.index, term: command.point.entry.term, time: time, kind: .commands,
-            payload: payload, previousHash: .zero, key: HashKey(self.core.configuration.cluster))
+            payload: payload, previousHash: .zero, key: HashKey(self.configuration.cluster))
         let item = Quarantine.Item(group: command.group, entries: [Quarantine.Record(entry)])
         self.unsaved.append(KeptTail(name: command.fileName, item))
-        self.core.effects.snapshots.append(.copyTail(name: command.fileName, Quarantine.encode(command.group, [entry])))
+        self.effects.snapshots.append(.copyTail(name: command.fileName, Quarantine.encode(command.group, [entry])))
     }
 
     /// The disk has answered for a file of the quarantine. Nil if that is no skipped command's.
@@ -147,7 +154,7 @@ package final class Containment {
     func supervise(_ group: Group) {
         guard let halt = group.halt else { return self.offerState(of: group) }
         self.hasHalted = true
-        self.book(halt, of: group)
+        self.bookIncident(halt, of: group)
         guard group.incoming == nil else { return }
         if let command = halt.command {
             if group.crashGuard?.isSuspect(command.key) == false || group.hasAgreedToSkip(command.key) {
@@ -155,11 +162,11 @@ package final class Containment {
             }
             if group.isLeader { self.lead(group, haltedBefore: command) }
         }
-        guard halt.askedForStateAt.map({ self.core.now - $0 >= Self.pauseBeforeAsking }) ?? true,
+        guard halt.askedForStateAt.map({ self.now - $0 >= Self.pauseBeforeAsking }) ?? true,
             let index = group.indexPastHalt, let source = self.source(for: group)
         else { return }
-        group.halt?.askedForStateAt = self.core.now
-        self.core.effects.messages.append((source, .snapshotWanted(group: group.id, atLeast: index)))
+        group.halt?.askedForStateAt = self.now
+        self.effects.messages.append((source, .snapshotWanted(group: group.id, atLeast: index)))
     }
 
     /// The leader, unless it has halted at the same command. Then any replica that has not, such as one without a vote.
@@ -170,18 +177,18 @@ package final class Containment {
             return leader == self.me ? nil : leader
         }
         let others = self.holders(of: group.id).filter {
-            $0 != self.me && self.core.isUp($0) && subject.testimony(of: $0) == nil
+            $0 != self.me && self.roster.isUp($0) && subject.testimony(of: $0) == nil
         }
-        return others.isEmpty ? nil : others[Int(self.core.random.below(UInt64(others.count)))]
+        return others.isEmpty ? nil : others[Int(self.turn.random.below(UInt64(others.count)))]
     }
 
     /// Only a replica that has not run a command may have it skipped, because the others will need its state.
     private func lead(_ group: Group, haltedBefore command: CrashLedger.Command) {
         if self.ledger[command]?.maySkip == true { return self.proposeSkip(of: command.key, in: group) }
         guard let first = self.cases(holdingUp: group.id).first, first.maySkip, !group.replica.isTransferring,
-            let node = first.halted.map(\.node).first(where: { $0 != self.me && self.core.isUp($0) })
+            let node = first.halted.map(\.node).first(where: { $0 != self.me && self.roster.isUp($0) })
         else { return }
-        _ = group.replica.transfer(to: node, now: self.core.now, into: &group.effects)
+        _ = group.replica.transfer(to: node, now: self.now, into: &group.effects)
     }
 
     /// A log without holes shows that it is the only such entry.
@@ -189,7 +196,7 @@ package final class Containment {
         guard group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
         else { return }
         _ = group.replica.propose(
-            .checkpoint, payload: SkipPayload.encode(key), wall: self.core.time(of: group), now: self.core.now,
+            .checkpoint, payload: SkipPayload.encode(key), wall: self.table.time(of: group), now: self.now,
             into: &group.effects)
     }
 
@@ -200,35 +207,34 @@ package final class Containment {
             subject.command.index > group.checkpoint.durable?.index ?? 0
         else { return }
         if let pending = group.checkpoint.pending.last, pending.mark.index >= subject.command.index {
-            guard self.core.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation else { return }
-            self.core.adoptUnconfirmed(pending, of: group)
+            guard self.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation else { return }
+            self.state.judge.adoptUnconfirmed(pending, of: group)
         } else if group.replica.role == .learner, let leader = group.replica.leader,
             subject.testimony(of: leader.node) != nil
         {
-            self.core.snapshotApplied(of: group)
+            self.state.checkpoints.snapshotApplied(of: group)
         }
     }
 
     // MARK: Reports
 
-    private func book(_ halt: Halt, of group: Group) {
-        guard !halt.isBooked, self.core.hasAgreed(on: .crashContainment),
+    private func bookIncident(_ halt: Halt, of group: Group) {
+        guard !halt.isBooked, self.table.hasAgreed(on: .crashContainment),
             halt.command.flatMap({ self.ledger[$0] })?.isSkipped != true
         else { return }
         group.halt?.isBooked = true
-        let (name, index) = (self.core.space(of: group.id)?.name ?? "\(group.id)", group.appliedIndex + 1)
+        let (name, index) = (self.table.space(of: group.id)?.name ?? "\(group.id)", group.appliedIndex + 1)
         let action =
             halt.command == nil
             ? "\(name) is rebuilt, as it had run the command that entry \(index) skips"
             : "\(name) halted before a command of entry \(index)"
-        self.core.incidents.damaged(
-            .halted, run: self.core.configuration.run, window: 0, now: self.core.now, wall: self.core.wall)
-        self.core.incidents.repaired(.halted, bytes: 0, action: action)
+        self.book.damaged(.halted)
+        self.book.repaired(.halted, bytes: 0, action: action)
     }
 
     /// The spaces that no node serves, because their leaders have halted too.
     var spacesOut: [GroupID] {
-        let out = self.core.groups.filter { group in
+        let out = self.table.groups.filter { group in
             guard let command = group.halt?.command else { return false }
             return group.replica.leader.map { self.ledger[command]?.testimony(of: $0.node) != nil } ?? true
         }
@@ -237,47 +243,48 @@ package final class Containment {
 
     /// After the groups' ticks.
     func tick() {
-        if !self.core.isCatalogCurrent, self.core.catalogQuestion == .none { self.core.askWhetherCatalogIsCurrent() }
-        if self.bans.contains(where: { $0.until <= self.core.wall }) { self.followCatalog() }
+        if !self.table.isCatalogCurrent, self.table.catalogQuestion == .none {
+            self.confirmer.askWhetherCatalogIsCurrent()
+        }
+        if self.bans.contains(where: { $0.until <= self.wall }) { self.followCatalog() }
         guard self.hasHalted || self.history.hasUnreported || !self.skipped.isEmpty || !self.ledger.cases.isEmpty
         else { return }
         self.report()
-        guard self.hasHalted, self.skipped.isEmpty, !self.core.groups.contains(where: { $0.isMidEntry }) else { return }
+        guard self.hasHalted, self.skipped.isEmpty, !self.table.groups.contains(where: { $0.isMidEntry }) else {
+            return
+        }
         self.hasHalted = false
-        self.core.incidents.repairedAll(.halted, now: self.core.now)
+        self.book.repairedAll(.halted)
     }
 
     /// With nothing under way, this node's copy of the catalog has all that it has reported.
     private func report() {
-        let system = self.core.system
-        guard self.core.hasAgreed(on: .crashContainment), self.core.isCatalogCurrent, system.origin.state == .open,
+        let system = self.system
+        guard self.table.hasAgreed(on: .crashContainment), self.table.isCatalogCurrent, system.origin.state == .open,
             system.origin.isEmpty
         else { return }
         for command in self.skipped where self.ledger[command]?.isSkipped == true {
             self.skipped.removeAll { $0 == command }
-            guard let item = self.core.catalog.tails.item(with: command.fileName, of: nil) else { continue }
+            guard let item = self.catalog.tails.item(with: command.fileName, of: nil) else { continue }
             let action = "the command of entry \(command.index) is skipped, and kept as q-\(item.number)"
-            self.core.incidents.repaired(.halted, bytes: 0, action: action)
+            self.book.repaired(.halted, bytes: 0, action: action)
         }
-        let halted = self.hasHalted ? self.core.groups.compactMap { $0.halt?.command } : []
+        let halted = self.hasHalted ? self.table.groups.compactMap { $0.halt?.command } : []
         let commands = self.ledger.cases.filter { !$0.isSkipped }.map(\.command)
         var reports = self.history.takeReports(lacking: self.ledger)
         for command in commands + (halted + self.skipped).filter({ self.ledger[$0] == nil }) {
             if let change = self.change(to: command) { reports.append(.halt(command, change)) }
         }
-        for report in reports {
-            report.encoded().withUnsafeBytes { system.origin.append($0, for: 0, now: self.core.now) }
-            system.isDue = true
-        }
+        for report in reports { self.table.tellCatalog(report) }
     }
 
     /// What the catalog lacks about a command that it does not have as skipped.
     private func change(to command: CrashLedger.Command) -> CrashLedger.Change? {
-        if self.skipped.contains(command) || self.core.keptTails.contains(command.fileName) { return .skipped }
+        if self.skipped.contains(command) || self.tails.keptTails.contains(command.fileName) { return .skipped }
         let known = self.ledger[command]
         let told = known?.testimony(of: self.me)
-        guard let group = self.core.groups[command.group], group.halt?.command == command else {
-            let isPast = self.core.groups[command.group].map { group in
+        guard let group = self.table.groups[command.group], group.halt?.command == command else {
+            let isPast = self.table.groups[command.group].map { group in
                 if let next = group.halt?.command { return next.point > command.point }
                 return group.hasState && group.appliedPosition >= command.point.entry
             }

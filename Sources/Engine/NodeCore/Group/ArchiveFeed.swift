@@ -47,11 +47,11 @@ package struct ArchiveFeed {
     /// A space that a restore builds appears at its swap. Nil while the catalog is being loaded.
     package func sources(followed: [StreamID]) -> SourceList? {
         guard self.core.system.hasState else { return nil }
-        let spaces = Dictionary(grouping: self.core.spaces, by: \.parent)
+        let spaces = Dictionary(grouping: self.core.table.spaces, by: \.parent)
         let skipped = Dictionary(
             grouping: self.core.catalog.crashes.cases.filter(\.isSkipped).map(\.command), by: \.group)
         var sources = [Source(.system, of: .system, named: Source.systemName, kind: nil, parts: 1)]
-        for first in self.core.spaces where !first.isHidden && !first.isStaged {
+        for first in self.core.table.spaces where !first.isHidden && !first.isStaged {
             let parts = spaces[first.parent] ?? []
             let streams = first.rules.isSupervised ? [false, true] : [false]
             for part in parts {
@@ -65,7 +65,7 @@ package struct ArchiveFeed {
                 }
             }
         }
-        return SourceList(sources, dropped: followed.filter { self.core.hasDropped($0.group) })
+        return SourceList(sources, dropped: followed.filter { self.core.table.hasDropped($0.group) })
     }
 
     /// It stops at `ArchiveRequest.replyBytes`, and leaves the remaining questions unanswered.
@@ -73,7 +73,7 @@ package struct ArchiveFeed {
         var answers: [StreamAnswer] = []
         var room = ArchiveRequest.replyBytes
         for question in questions where room > 0 && !question.stream.isWAL {
-            guard let group = self.core.groups[question.stream.group], self.leads(group) || !ofLeader,
+            guard let group = self.core.table.groups[question.stream.group], self.leads(group) || !ofLeader,
                 let answer = self.answer(question, from: group, room: room)
             else { continue }
             room -= answer.stretch?.body.count ?? 0
@@ -134,15 +134,15 @@ package struct ArchiveFeed {
 
     /// The others may have had a new leader for as long as it stood still, and it has yet to hear of that.
     private var wasFrozen: Bool {
-        self.core.presence.isPaused(now: self.core.now)
-            || self.core.now - self.core.presence.awakeSince < Self.idleMargin
+        self.core.roster.presence.isPaused(now: self.core.now)
+            || self.core.now - self.core.roster.presence.awakeSince < Self.idleMargin
     }
 
     /// A time that no later change falls below. Only a leader can tell.
     private func present(of group: Group, after index: LogIndex) -> WallTime? {
         let decider = group.replica.strategy.isAppointed ? self.core.system : group
-        guard self.leads(group), self.core.canDecide(decider), !self.wasFrozen else { return nil }
-        let now = self.core.time(of: group).nanoseconds
+        guard self.leads(group), self.core.table.canDecide(decider), !self.wasFrozen else { return nil }
+        let now = self.core.table.time(of: group).nanoseconds
         let present = WallTime(nanoseconds: now - min(now, Self.idleMargin))
         guard index < group.replica.lastIndex else { return present }
         guard group.replica.log.hole(at: index + 1) == nil else { return nil }

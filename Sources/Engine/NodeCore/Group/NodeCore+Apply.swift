@@ -34,12 +34,12 @@ extension NodeCore {
         invariant(entry.index == group.appliedIndex + 1, "\(group.id): \(entry.index) after \(group.appliedIndex)")
         invariant(entry.time >= group.appliedTime, "\(group.id): time goes back at \(entry.index)")
         group.appliedTime = entry.time
-        _ = self.time(of: group)
+        _ = self.table.time(of: group)
         group.clock.follow(entry.time)
         self.call.begin(entry)
         switch entry.kind {
         case .empty:
-            if !entry.payload.isEmpty { self.endStreams(of: group, at: entry.index) }
+            if !entry.payload.isEmpty { self.tails.endStreams(of: group, at: entry.index) }
         case .membership, .time:
             break
         case .commands:
@@ -67,7 +67,7 @@ extension NodeCore {
         group.machine.advance(&self.call)
         self.takeNotices(of: group)
         group.noticedIndex = max(group.noticedIndex, entry.index)
-        if entry.kind == .checkpoint { self.beginCheckpoint(group, at: entry) }
+        if entry.kind == .checkpoint { self.state.checkpoints.beginCheckpoint(group, at: entry) }
         return true
     }
 
@@ -85,13 +85,9 @@ extension NodeCore {
     func giveNotices(of group: Group, for client: ClientID) {
         guard !self.call.notices.isEmpty else { return }
         if group.hasClients, self.call.index > group.noticedIndex || client != 0 {
-            for notice in self.call.notices { self.give(notice, of: group.id, for: client) }
+            for notice in self.call.notices { self.desk.give(notice, of: group.id, for: client) }
         }
         self.call.notices.removeAll(keepingCapacity: true)
-    }
-
-    func give(_ notice: [UInt8], of group: GroupID, for client: ClientID) {
-        notice.withUnsafeBytes { self.reply($0, to: client, .notice(group)) }
     }
 
     private func applySession(_ entry: Entry, to group: Group) {
@@ -106,7 +102,7 @@ extension NodeCore {
             }
         } else {
             self.noteRefusal(of: node, run, by: group)
-            self.foundLaterSession(OriginStream.nodeRun(group.sessions.run(of: node)))
+            self.proof.foundLaterSession(OriginStream.nodeRun(group.sessions.run(of: node)))
         }
     }
 
@@ -116,25 +112,11 @@ extension NodeCore {
         self.effects.events.append(.sessionRefused(group.id, node, run))
     }
 
-    /// The group's log has a session of a later run of this node.
-    private func foundLaterSession(_ run: Run) {
-        guard !self.identity.isLost else { return }
-        if self.configuration.founders.contains(self.configuration.me) {
-            var runs = PeerRuns()
-            runs.add(self.configuration.me, RunMark(run: run, token: 0))
-            self.loseDisk(seenBy: self.configuration.me.node, runs)
-        } else {
-            // The former disk's.
-            self.identity.lose()
-            self.effects.events.append(.runBehind(run))
-        }
-    }
-
     private func applyCommands(_ entry: Entry, to group: Group) -> Bool {
         entry.payload.withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)
             (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
-            guard self.knows(self.call.version) else { return false }
+            guard self.table.knows(self.call.version) else { return false }
             while !cursor.isAtEnd, let block = CommandsPayload.next(&cursor) {
                 let start = LogPoint(
                     LogPosition(term: entry.term, index: entry.index),
@@ -182,7 +164,7 @@ extension NodeCore {
             self.effects.wantsTurn = true
             return false
         }
-        guard self.fits(group.machine, of: group) else { return false }
+        guard self.memory.fits(group.machine, of: group) else { return false }
         if isOwn { self.answerReads(before: sequence, in: group) }
         let replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
         self.call.beginCommand(sequence, of: block.run, replyLimit: replyLimit)
@@ -208,35 +190,16 @@ extension NodeCore {
         self.call.budget -= self.call.reply.count
         self.call.reply.withUnsafeBytes { reply in
             group.sessions[at].remember(reply)
-            if let client { self.deliver(reply, to: client, of: .write, index: self.call.index) }
+            if let client { self.desk.deliver(reply, to: client, of: .write, index: self.call.index) }
         }
         return true
     }
 
-    /// Whether the process can hold the state. A log of a time when nothing was charged for what it makes, or of a machine
-    /// with more memory, must not have the node killed at each start without a word.
-    func fits(_ machine: any StateMachine, of group: Group) -> Bool {
-        let bytes = machine.usedMemory
-        guard bytes > self.configuration.memoryCeiling else { return true }
-        self.effects.events.append(.stateTooLarge(group.id, bytes: bytes))
-        return false
-    }
-
-    /// After a snapshot took the place of entries that this node never applied: the replies to its own commands among
-    /// them are in the session.
-    func answerFromSession(of group: Group) {
-        let me = self.configuration.me.node
-        self.takeUpStream(of: group, sessionRun: group.sessions.run(of: me))
-        guard let at = group.sessions.index(of: me, run: group.origin.run) else {
-            group.origin.state = .closed
-            return
-        }
-        group.origin.state = .open
-        group.sessions[at].replies(from: group.origin.firstUnapplied) { sequence, reply in
-            self.refuseReads(before: sequence, in: group)
-            let client = group.origin.applied(sequence, now: self.now)
-            self.deliver(reply, to: client, of: .write, index: group.appliedIndex)
-        }
-        group.origin.resend(toNewLeader: false, now: self.now)
+    /// The payload is the u16 version, followed by the state's decision. False if this program is too old for it.
+    func applyEviction(_ entry: Entry, to state: any EvictingState) -> Bool {
+        guard state.evict(by: entry.payload, &self.call, knows: self.table.knows) else { return false }
+        // About half a microsecond for each victim.
+        self.call.budget -= entry.payload.count * 64
+        return true
     }
 }

@@ -18,7 +18,7 @@ extension NodeCore {
             // To whoever leads now, from the oldest without an outcome on.
             if served != nil { group.askAgain(ofNewLeader: true, now: self.now) }
         }
-        if let served, self.isWithinReach(served.leader) {
+        if let served, self.roster.isWithinReach(served.leader) {
             group.unservedSince = nil
         } else if group.unservedSince == nil {
             group.unservedSince = self.now
@@ -35,6 +35,6 @@ extension NodeCore {
             self.effects.events.append(.roleChanged(group.id, role, term, leader: leader))
             if before?.role == .leader, role != .leader { self.effects.events.append(.handedOver(group.id)) }
         }
-        self.noteLeadership(of: group)
+        self.book.noteLeadership(of: group)
     }
 }

@@ -1,5 +1,5 @@
 import Catalog
-package import Replication
+import Replication
 
 /// Symptoms of the link to a peer that its heartbeats do not show. They are recorded, and decide nothing.
 struct LinkWatch {
@@ -62,47 +62,5 @@ extension Peer {
         case .chunkPort: !self.isUnreachable && self.link.isChunkPortClosed(now: now)
         default: false
         }
-    }
-}
-
-extension NodeCore {
-    /// The shell probes a peer's chunk port while transfers to it get no answer.
-    package func probedChunkPort(of node: NodeID, isOpen: Bool) {
-        if let at = self.place(ofPeer: node) { self.peers[at].link.probedChunkPort(isOpen: isOpen, now: self.now) }
-    }
-
-    func watchLinks() {
-        for at in self.peers.indices {
-            let roundTrip = self.peers[at].awaited.roundTrip.estimate
-            if self.peers[at].isRefused || !self.peers[at].isConnected { self.peers[at].link.excuse(now: self.now) }
-            // A catch-up fills the link on purpose.
-            if self.bulk.isFilling(linkTo: self.peers[at].member.node) { self.peers[at].link.excuse(now: self.now) }
-            self.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
-            self.noteMissingAnswers(of: at)
-            self.note(.slowLink, of: at, window: 2 * max(roundTrip, AwaitedAnswer.probeInterval))
-            self.note(.chunkPort, of: at, window: .seconds(3))
-        }
-        self.incidents.reviewLinks(now: self.now) { node, cause in
-            self.place(ofPeer: node).map { self.peers[$0].shows(cause, now: self.now) } ?? false
-        }
-    }
-
-    /// Also called before the replicas hear of it, while they still know what the peer led.
-    func noteMissingAnswers(of at: Int) {
-        // Without recent heartbeats it may be dead, which the failure detector finds out.
-        guard self.now - self.peers[at].lastBeat < .milliseconds(200) else { return }
-        self.note(
-            .noAnswer, of: at, window: max(self.peers[at].awaited.waited(now: self.now), self.peers[at].waitedForUs))
-    }
-
-    private func note(_ cause: Incident.Cause, of at: Int, window: Nanoseconds) {
-        let node = self.peers[at].member.node
-        guard self.peers[at].shows(cause, now: self.now), self.incidents.mayOpen(cause, of: node),
-            self.identity.isProven,
-            !self.isStopping, !self.peers[at].isStale, !self.register.isLeaving(node)
-        else { return }
-        self.incidents.linkFailed(
-            to: node, run: self.peers[at].run, cause: cause, window: window,
-            led: cause == .noAnswer ? self.groups(ledBy: node) : [], now: self.now, wall: self.wall)
     }
 }

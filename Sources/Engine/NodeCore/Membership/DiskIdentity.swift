@@ -1,7 +1,7 @@
 import Formats
 import Replication
 
-/// Whether this node's disk is known to be the one that made its promises (`NodeCore+PeerRuns`).
+/// Whether this node's disk is known to be the one that made its promises (`DiskProof`).
 struct DiskIdentity {
     /// The journal was empty at startup.
     let beganEmpty: Bool

@@ -48,37 +48,3 @@ extension TermHistory {
         return first.after == 0 || self.beginnings.count == Self.kept
     }
 }
-
-extension NodeCore {
-    /// Whether this node's copy may be deleted now. If it has to be set aside first, that begins.
-    func mayDeleteCopy(of id: GroupID) -> Bool {
-        if self.givenUpCopies.takeKept(id) { return true }
-        if self.givenUpCopies.isPending(id), !self.givenUpCopies.isRetryDue(id, now: self.now) { return false }
-        let (group, stored) = (self.groups[id], self.recovered[id])
-        let lastIndex = group?.replica.lastIndex ?? stored?.end.index ?? 0
-        let lastTerm = group?.replica.lastTerm ?? stored?.end.term ?? 0
-        guard lastIndex > 0, self.catalog.records[id]?.history.startedEmpty(after: lastTerm) == true else {
-            return true
-        }
-
-        var snapshot = stored?.snapshot?.index ?? 0
-        var entries = stored?.entries ?? []
-        if let group {
-            snapshot = group.checkpoint.durable?.index ?? 0
-            for index in group.replica.log.baseIndex..<lastIndex where group.replica.log.hole(at: index + 1) == nil {
-                entries.append(group.replica.entry(at: index + 1))
-            }
-        }
-        self.givenUpCopies.begin(id)
-        let name = "lost-\(id.rawValue)-\(lastTerm)-\(lastIndex)"
-        self.effects.snapshots.append(.keepCopy(id, snapshot: snapshot, name: name, Quarantine.encode(id, entries)))
-        self.effects.events.append(.copySetAside(id, name: name))
-        return false
-    }
-
-    /// The copy of a placed space is looked at again in the next turn.
-    func reviewCopies() {
-        self.followed = CatalogSeen()
-        self.effects.wantsTurn = true
-    }
-}

@@ -24,7 +24,7 @@ struct Report: Equatable {
         var replies: [[UInt8]] = []
     }
 
-    /// The session as it was when the first entry of a primary's term ended it (`NodeCore+Tails`).
+    /// The session as it was when the first entry of a primary's term ended it (`Rewinder`).
     struct Ending: Equatable {
         var term: Term
         var stream: Stream

@@ -44,9 +44,9 @@ class Entrance {
     final var servedBy: (leader: NodeID, term: Term)?
     /// Since when no leader has been known that could be reached.
     final var unservedSince: Instant?
-    /// This node turns the space's clients away (`NodeCore+Outage`).
+    /// This node turns the space's clients away (`OutageWatch`).
     final var isOutOfReach = false
-    /// Commands are not sent again until the catalog knows that they had no answer (`NodeCore+Tails`).
+    /// Commands are not sent again until the catalog knows that they had no answer (`Rewinder`).
     final var awaitsStreamEnd = false
     final var bound = LogBound()
     /// Of the writes that came in at this node.

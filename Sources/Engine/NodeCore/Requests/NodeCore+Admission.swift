@@ -1,3 +1,4 @@
+import Formats
 package import Replication
 
 /// Whether a request is accepted, waits or is refused. The policy is the same for every protocol and for the library.
@@ -11,33 +12,33 @@ extension NodeCore {
         _ kind: RequestKind, command: UnsafeRawBufferPointer, from client: ClientID, to id: GroupID = .default,
         mayWait: Bool = false
     ) throws(Refusal) -> Admission {
-        guard let group = self.entrance(id) else { throw .unknownGroup }
-        guard self.admission.isEmpty || !self.admission.contains(client) else { throw .busy }
+        guard let group = self.table.entrance(id) else { throw .unknownGroup }
+        guard self.desk.admission.isEmpty || !self.desk.admission.contains(client) else { throw .busy }
         let lane = AdmissionQueue.Lane(group: id, kind: kind)
         do throws(Refusal) {
             try self.check(kind, command, in: group)
-            if !self.admission.isEmpty, mayWait, self.admission.first(in: lane) != nil { throw .busy }
+            if !self.desk.admission.isEmpty, mayWait, self.desk.admission.first(in: lane) != nil { throw .busy }
         } catch {
-            guard mayWait, error.isLackOfRoom, self.admission.hasRoom(for: command.count) else { throw error }
+            guard mayWait, error.isLackOfRoom, self.desk.admission.hasRoom(for: command.count) else { throw error }
             let deadline = self.now + self.configuration.requestTimeout
-            self.admission.append(.init(client: client, lane: lane, command: Array(command), deadline: deadline))
+            self.desk.admission.append(.init(client: client, lane: lane, command: Array(command), deadline: deadline))
             return .queued
         }
-        self.accept(kind, command, from: client, in: group)
+        self.desk.accept(kind, command, from: client, in: group)
         return .accepted
     }
 
     /// Takes back a queued request, without a reply. False if it has already left the queue.
-    package func withdraw(_ client: ClientID) -> Bool { self.admission.remove(client) }
+    package func withdraw(_ client: ClientID) -> Bool { self.desk.admission.remove(client) }
 
     /// Runs in each turn, after the groups have made what room they can.
     func admitQueued() {
-        guard !self.admission.isEmpty else { return }
-        for lane in self.admission.lanes {
-            while let request = self.admission.first(in: lane),
+        guard !self.desk.admission.isEmpty else { return }
+        for lane in self.desk.admission.lanes {
+            while let request = self.desk.admission.first(in: lane),
                 request.command.withUnsafeBytes({ self.settle(request, $0) })
             {
-                self.admission.remove(request.client)
+                self.desk.admission.remove(request.client)
             }
         }
     }
@@ -47,16 +48,16 @@ extension NodeCore {
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
         let isOverdue = self.now >= request.deadline
         do throws(Refusal) {
-            guard let group = self.entrance(request.lane.group) else { throw .unknownGroup }
+            guard let group = self.table.entrance(request.lane.group) else { throw .unknownGroup }
             try self.check(request.lane.kind, command, in: group)
             // There is room, but this node may have been frozen, and the client may have tried another since.
             guard !isOverdue else { throw .busy }
-            self.reply(nothing, to: request.client, .admitted)
-            self.accept(request.lane.kind, command, from: request.client, in: group)
+            self.desk.reply(nothing, to: request.client, .admitted)
+            self.desk.accept(request.lane.kind, command, from: request.client, in: group)
             self.effects.wantsTurn = true
         } catch {
-            if error.isLackOfRoom, !isOverdue, !self.isStopping { return false }
-            self.reply(nothing, to: request.client, .refused(error))
+            if error.isLackOfRoom, !isOverdue, !self.turn.isStopping { return false }
+            self.desk.reply(nothing, to: request.client, .refused(error))
         }
         return true
     }
@@ -66,20 +67,41 @@ extension NodeCore {
         switch kind {
         case .write:
             guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }
-            guard !self.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
-            guard !self.refusesWrites(group) else { throw .logFull }
-            guard !self.lacksCopies(group) else { throw .tooFewCopies }
+            guard !self.disks.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
+            guard !self.state.logLimit.refusesWrites(group) else { throw .logFull }
+            guard !self.disks.lacksCopies(group) else { throw .tooFewCopies }
             guard
-                group.origin.outstandingCommands + self.clients.held.count < self.configuration.maxOutstandingCommands,
-                group.origin.outstandingBytes + self.clients.held.bytes < self.configuration.maxOutstandingBytes
+                group.origin.outstandingCommands + self.desk.clients.held.count
+                    < self.configuration.maxOutstandingCommands,
+                group.origin.outstandingBytes + self.desk.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
-            try self.checkDisks(for: command, in: group)
-            try self.checkMemory(for: command, in: group)
+            try self.disks.checkDisks(for: command, in: group)
+            try self.memory.checkMemory(for: command, in: group)
         case .read, .wait:
-            guard group.reads.count + self.clients.held.count < self.configuration.maxWaitingReads,
-                group.reads.byteCount + self.clients.held.bytes < self.configuration.maxOutstandingBytes
+            guard group.reads.count + self.desk.clients.held.count < self.configuration.maxWaitingReads,
+                group.reads.byteCount + self.desk.clients.held.bytes < self.configuration.maxOutstandingBytes
             else { throw .busy }
         }
+    }
+
+    /// Delivered as an integer reply once `replicas` nodes other than one hold the client's earlier writes durably, or in
+    /// time with as many as do. 0 milliseconds: no limit.
+    package func wait(
+        replicas: Int, timeoutMilliseconds: UInt64, from client: ClientID, in group: GroupID = .default
+    ) throws(Refusal) {
+        let outcome = Self.waitRequest(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds).withUnsafeBytes {
+            bytes in
+            Result { () throws(Refusal) in try self.submit(.wait, command: bytes, from: client, to: group) }
+        }
+        _ = try outcome.get()
+    }
+
+    /// The command of a request of the kind `wait`.
+    package static func waitRequest(replicas: Int, timeoutMilliseconds: UInt64) -> [UInt8] {
+        var request: [UInt8] = []
+        request.append(littleEndian: UInt64(max(0, replicas)))
+        request.append(littleEndian: timeoutMilliseconds)
+        return request
     }
 }
 

@@ -9,14 +9,6 @@ import Replication
 ///
 /// Log, sessions and digests know nothing of them. The last reads of a pipeline, and long ones, go by the read index.
 extension NodeCore {
-    /// How many held reads of a client may go with the write behind them; nil: none now.
-    func readsToAttach(of id: ClientID, in group: Group) -> Int? {
-        guard let client = self.clients[id], client.group == group.id, client.reads == 0, !client.isWaiting,
-            !group.isLeaving
-        else { return nil }
-        return client.held.readsBeforeWrite(in: group.id) { group.machine.isQuick($0) }
-    }
-
     /// - Parameter sequence: of this node's own command that is about to be applied.
     func answerReads(before sequence: UInt64, in group: Group) {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
@@ -25,20 +17,13 @@ extension NodeCore {
         self.call.budget = .max
         for command in commands {
             self.call.clearReply()
-            self.call.random = self.random.next()
+            self.call.random = self.turn.random.next()
             let completion = command.withUnsafeBytes { group.read($0, from: client, &self.call) }
             invariant(completion == .done, "\(group.id): a quick read is not done at once")
             self.call.budget -= self.call.reply.count
             self.giveNotices(of: group, for: client)
-            self.call.reply.withUnsafeBytes { self.deliver($0, to: client, of: nil, index: 0) }
+            self.call.reply.withUnsafeBytes { self.desk.deliver($0, to: client, of: nil, index: 0) }
         }
         self.call.budget = budget - (.max - self.call.budget)
-    }
-
-    /// A snapshot took the place of the write behind them: the state that they were to see is gone, and a later one would show
-    /// the client its own later writes.
-    func refuseReads(before sequence: UInt64, in group: Entrance) {
-        guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
-        for _ in commands { self.deliver(.notRead, to: client, of: nil) }
     }
 }

@@ -9,7 +9,7 @@ extension NodeCore {
         group.origin.seal(now: self.now)
         // A run that is not noted could be begun a second time, and its session with it.
         // And what no connection takes has not left this node: it may still end as "nothing was written".
-        guard let served = group.servedBy, self.identity.isProven, self.isWithinReach(served.leader),
+        guard let served = group.servedBy, self.proof.identity.isProven, self.roster.isWithinReach(served.leader),
             !group.isOutOfReach,
             !group.awaitsStreamEnd
         else { return }
@@ -31,7 +31,7 @@ extension NodeCore {
                 self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: block))))
             }
         case .opening:
-            if self.now - group.origin.openAsked > self.patienceForAnswer { group.origin.state = .closed }
+            if self.now - group.origin.openAsked > self.roster.patienceForAnswer { group.origin.state = .closed }
         case .open:
             group.origin.takeUnsent { block in
                 if served.leader == me, let group = group.copy {
@@ -52,29 +52,29 @@ extension NodeCore {
     /// large entries cost far less than many small ones, and an idle one waits for nothing.
     func proposeQueued(_ group: Group) {
         guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
-            !self.awaitsClocks(of: group)
+            !self.table.awaitsClocks(of: group)
         else { return }
         for (node, run) in group.sessionsAsked {
             _ = group.replica.propose(
-                .session, payload: SessionPayload.encode(node, run), wall: self.time(of: group), now: self.now,
+                .session, payload: SessionPayload.encode(node, run), wall: self.table.time(of: group), now: self.now,
                 into: &group.effects)
         }
         group.sessionsAsked.empty()
         if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
             group.wantsTime = false
             if case .accepted(let index) = group.replica.propose(
-                .time, payload: [], wall: self.time(of: group), now: self.now, into: &group.effects)
+                .time, payload: [], wall: self.table.time(of: group), now: self.now, into: &group.effects)
             {
                 group.lastTimeIndex = index
             }
         }
         group.awaitsRoom = false
-        if group.evicts, group.queue.isEmpty { _ = self.makeRoom(in: group) }
+        if group.evicts, group.queue.isEmpty { _ = self.memory.makeRoom(in: group) }
         while !group.queue.isEmpty {
             let isIdle =
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
             guard isIdle || group.queuedBytes >= 256 << 10 else { return }
-            guard let room = self.makeRoom(in: group) else { return group.awaitsRoom = true }
+            guard let room = self.memory.makeRoom(in: group) else { return group.awaitsRoom = true }
             // The last entry may exceed the log's limit, so it must be small beside that.
             let maxBytes = min(OriginStream.maxBlockBytes, self.configuration.maxLogBytes / 2)
             var memory = 0
@@ -92,7 +92,7 @@ extension NodeCore {
             }
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
-            CommandsPayload.begin(limit: room.stateLimit, version: self.agreedVersion, in: &payload)
+            CommandsPayload.begin(limit: room.stateLimit, version: self.table.agreedVersion, in: &payload)
             var writes = 0
             for at in 0..<count {
                 CommandsPayload.append(group.queue[at], to: &payload)
@@ -100,7 +100,7 @@ extension NodeCore {
             }
             guard
                 case .accepted(let index) = group.replica.propose(
-                    .commands, payload: payload, writes: writes, wall: self.time(of: group), now: self.now,
+                    .commands, payload: payload, writes: writes, wall: self.table.time(of: group), now: self.now,
                     into: &group.effects)
             else { return }
             group.proposedIndex = index

@@ -9,14 +9,14 @@ extension NodeCore {
         guard group.servedBy != nil, !group.isOutOfReach, let at = group.reads.unasked, group.reads.asked < 2 else {
             return
         }
-        self.lastReadTicket += 1
+        let ticket = self.turn.nextTicket()
         // Each guest's have a batch of their own, and one round serves them all.
         for at in at..<(group.host == nil ? at + 1 : group.reads.batches.count)
         where group.reads.batches[at].ticket == 0 && group.reads.batches[at].index == nil {
-            group.reads.batches[at].ticket = self.lastReadTicket
+            group.reads.batches[at].ticket = ticket
             group.reads.batches[at].asked = self.now
         }
-        group.replica.read(ticket: self.lastReadTicket, now: self.now, into: &group.effects)
+        group.replica.read(ticket: ticket, now: self.now, into: &group.effects)
     }
 
     /// Answers the reads whose index the state has reached, in the order asked.
@@ -62,12 +62,12 @@ extension NodeCore {
                     || self.commitsNothing(group)
             else { return false }
             let isSettled = batch.awaitedTime.isSettled(at: group.appliedIndex)
-            let clock = isSettled ? group.appliedTime : max(self.time(of: group), group.appliedTime)
+            let clock = isSettled ? group.appliedTime : max(self.table.time(of: group), group.appliedTime)
             self.call.clearReply()
             self.call.index = group.appliedIndex
             self.call.time = group.appliedTime
             self.call.clock = clock
-            self.call.random = self.random.next()
+            self.call.random = self.turn.random.next()
             let completion = group.read(
                 UnsafeRawBufferPointer(rebasing: queries[item.offset..<item.offset + item.count]), from: item.client,
                 &self.call)
@@ -79,11 +79,12 @@ extension NodeCore {
                 group.reads.answered(1)
                 self.call.budget -= self.call.reply.count + Self.readWork
                 if let guest = batch.guest {
-                    self.answer(guest.visitor, ticket: guest.ticket, with: self.call.reply)
+                    self.reception.answer(
+                        guest.visitor, ticket: guest.ticket, with: self.call.reply, notices: &self.call.notices)
                     continue
                 }
                 self.giveNotices(of: group, for: item.client)
-                self.call.reply.withUnsafeBytes { self.deliver($0, to: item.client, of: .read, index: 0) }
+                self.call.reply.withUnsafeBytes { self.desk.deliver($0, to: item.client, of: .read, index: 0) }
             case .paused:
                 group.isReadPaused = true
                 self.effects.wantsTurn = true
@@ -96,8 +97,10 @@ extension NodeCore {
                 batch.awaitedTime = AwaitedTime()
                 batch.next += 1
                 group.reads.answered(1)
-                if let guest = batch.guest { self.answer(guest.visitor, ticket: guest.ticket, with: nil) }
-                self.deliver(.noTime, to: item.client, of: .read)
+                if let guest = batch.guest {
+                    self.reception.answer(guest.visitor, ticket: guest.ticket, with: nil, notices: &self.call.notices)
+                }
+                self.desk.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:
                 let asks = batch.awaitedTime.triedInVain(at: group.appliedIndex, logEnd: group.replica.lastIndex)
                 if asks { self.askForTime(group) }
@@ -108,7 +111,7 @@ extension NodeCore {
     }
 
     private func commitsNothing(_ group: Group) -> Bool {
-        self.lacksDisks(group) || group.replica.strategy.isAppointed && self.lacksCopies(group)
+        self.disks.lacksDisks(group) || group.replica.strategy.isAppointed && self.disks.lacksCopies(group)
     }
 
     /// Of handing a reply on.

@@ -40,7 +40,7 @@ struct OriginStream {
     }
 
     let node: NodeID
-    /// Names the stream; see `NodeCore+Tails` for groups in which it may break off.
+    /// Names the stream; see `Rewinder` for groups in which it may break off.
     private(set) var run: Run
     var state = State.closed
     var openAsked = Instant(nanoseconds: 0)

@@ -58,7 +58,8 @@ extension SimulatedUploader {
     private func borrow(from leader: SimulatedNode, holding index: LogIndex, until: Nanoseconds, _ attempt: Attempt) {
         guard self.world.now < until else { return self.end(attempt) }
         self.ask(leader) { node -> StoredBase? in
-            guard case .ready(let mark) = node.core!.snapshot(of: attempt.stream.group, holding: index),
+            guard
+                case .ready(let mark) = node.core!.state.checkpoints.snapshot(of: attempt.stream.group, holding: index),
                 node.disk.condition != .stuck
             else { return nil }
             return StoredBase(copying: mark, from: node.snapshots!, for: attempt.chain, firstBatch: attempt.firstBatch)

@@ -56,7 +56,7 @@ extension World {
         var changes: [NodeRegister.Change] = [.remove(subject), .drain(subject, true)]
         if successor != subject { changes.append(.replace(subject, by: successor)) }
         for change in changes {
-            guard let plan = try? core.plan(change) else { continue }
+            guard let plan = try? core.control.planner.plan(change) else { continue }
             let remainingUp = core.register.nodes.count { $0.node != subject && core.isUp($0.node) }
             guard 2 * remainingUp > plan.nodes, 2 * plan.after < plan.nodes else {
                 throw Violation(.plansAreSound, "node \(node.number) allows \(change) with \(remainingUp) up: \(plan)")
@@ -66,11 +66,11 @@ extension World {
         var wish = SpaceTable.Wish(name: "planned", kind: .cache, members: core.nodes)
         wish.strategy = self.options.strategy
         wish.copies = 1 + UInt8(draw.below(UInt64(core.nodes.count) + 1))
-        guard (try? core.place(&wish)) != nil else { return }
+        guard (try? core.control.planner.place(&wish)) != nil else { return }
         let copies = Int(wish.copies)
         let prefersUp = !wish.isPlaced || wish.members.count == copies || wish.members.allSatisfy { core.isUp($0.node) }
         let hasAllWriters = core.nodes.allSatisfy {
-            !core.takesWrites($0.node, for: .contents) || wish.members.contains($0)
+            !core.disks.takesWrites($0.node, for: .contents) || wish.members.contains($0)
         }
         guard Set(wish.members).intersection(core.nodes).count >= copies, prefersUp, hasAllWriters else {
             throw Violation(.plansAreSound, "node \(node.number) places \(copies) copies on \(wish.members)")

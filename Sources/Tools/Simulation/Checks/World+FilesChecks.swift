@@ -28,7 +28,7 @@ extension World {
     }
 
     private func isUp(_ node: SimulatedNode) -> Bool {
-        node.core.map { $0.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
+        node.core.map { $0.reporter.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
     }
 
     /// At all times: every acknowledged object has its chunks on some disk, and a node is `up` only with those from before its start.
@@ -65,7 +65,7 @@ extension World {
         return self.present.allSatisfy { node in
             let (named, disk) = (self.share(of: node), self.chunks(of: node))
             guard !self.spreadsChunks || self.chunkPlacement(at: node).next.isEmpty else { return false }
-            return self.isUp(node) && disk.lacking(named, in: group).count == node.core!.contentsProgress.lost
+            return self.isUp(node) && disk.lacking(named, in: group).count == node.core!.contents.contentsProgress.lost
                 && Set(named.map(\.name)).isSuperset(of: disk.stored(in: group) ?? [])
                 && (!disk.isDamaged || self.options.bug == .trustsDeletedChunks)
         }

@@ -24,7 +24,7 @@ extension World {
 
     var isLedgerComplete: Bool {
         self.present.allSatisfy {
-            $0.core?.followedIncidents == 0 && $0.core?.untoldTails == 0 && self.lackingIncidents(of: $0).isEmpty
+            $0.core?.followedIncidents == 0 && $0.core?.tails.untoldTails == 0 && self.lackingIncidents(of: $0).isEmpty
         }
     }
 }

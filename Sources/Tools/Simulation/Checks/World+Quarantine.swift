@@ -10,7 +10,7 @@ extension World {
 
     var isQuarantineCopied: Bool {
         guard self.options.bug != .losesTails else { return true }
-        return !self.copiesQuarantine || self.present.allSatisfy { $0.core?.lackingTails.isEmpty ?? false }
+        return !self.copiesQuarantine || self.present.allSatisfy { $0.core?.tails.lackingTails.isEmpty ?? false }
     }
 
     /// Appends carry tokens that are used once, so the final values tell which of them took effect.
@@ -53,12 +53,12 @@ extension World {
     /// By their numbers among the clients' operations, from the node's own files.
     private func shownAppends(at node: SimulatedNode) throws -> [Int: CommandList.Command] {
         var shown: [Int: CommandList.Command] = [:]
-        for item in node.core!.listedTails where item.group == .default {
+        for item in node.core!.tails.listedTails where item.group == .default {
             let files = item.files.compactMap { node.disk.file("quarantine/" + $0.name) }
             let entries = files.flatMap { (try? Quarantine.decode($0.bytes))?.entries ?? [] }
             let listed =
                 self.options.bug == .showsRetriedWrites
-                ? CommandList.commands(of: entries) : node.core!.lostWrites(of: item, in: entries)
+                ? CommandList.commands(of: entries) : node.core!.tails.lostWrites(of: item, in: entries)
             for (_, command) in listed {
                 var writes = LostWrites()
                 Self.note(command.bytes, &writes)

@@ -43,7 +43,7 @@ extension World {
 
     /// After any other fault a node is back within two seconds, and mends what the others should have mended without it.
     func injectOutage(_ draw: inout Random) {
-        guard self.present.allSatisfy({ $0.isRunning && $0.core!.isReady }) else { return }
+        guard self.present.allSatisfy({ $0.isRunning && $0.core!.reporter.isReady }) else { return }
         let absent = self.anyNode(&draw)
         for node in self.present where node === absent || draw.chance(1, in: 2) {
             var own = Random(seed: draw.next())
@@ -69,7 +69,7 @@ extension World {
                 note(talks, &self.service.talksSince[node.index * count + other.index])
                 note(!talks, &self.service.cutSince[node.index * count + other.index])
             }
-            if node.core?.isReady ?? false, node.core!.outage == Outage(), node.core!.reachesMajority,
+            if node.core?.reporter.isReady ?? false, node.core!.outages.outage == Outage(), node.core!.reachesMajority,
                 self.nodes.allSatisfy({ self.service.talksSince[node.index * count + $0.index] != nil })
             {
                 self.service.servedIn[node.index] = node.life

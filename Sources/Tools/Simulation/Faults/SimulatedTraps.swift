@@ -82,7 +82,7 @@ final class SimulatedTraps {
         guard let core = node.core, !node.isPaused else { return false }
         self.world.begin(node)
         self.world.scheduleTurn(node)
-        defer { core.closed(Self.client) }
+        defer { core.desk.closed(Self.client) }
         return command.withUnsafeBytes { (try? core.submit(.write, command: $0, from: Self.client, to: group)) != nil }
     }
 
@@ -190,9 +190,9 @@ final class SimulatedTraps {
     var isSettled: Bool {
         self.world.present.allSatisfy { node in
             guard let core = node.core else { return false }
-            let skipped = self.poisons.count { $0.value.isSkipped && !core.hasDropped($0.key.group) }
+            let skipped = self.poisons.count { $0.value.isSkipped && !core.table.hasDropped($0.key.group) }
             return core.containment?.openCases.isEmpty == true
-                && core.listedTails.count(where: \.isSkippedCommand) >= skipped
+                && core.tails.listedTails.count(where: \.isSkippedCommand) >= skipped
         }
     }
 }

@@ -147,7 +147,7 @@ final class SlownessTrial {
         let before = roles()
         for node in self.world.nodes { node.slowSync = sync }
         self.after(self.world.options.faultTime - self.world.now - .seconds(19)) {
-            guard roles() == before, self.world.nodes.allSatisfy({ !$0.core!.slowDisk.isSlow }) else {
+            guard roles() == before, self.world.nodes.allSatisfy({ !$0.core!.disks.slowDisk.isSlow }) else {
                 throw Violation(.equalDisksMoveNothing, "with syncs of \(sync) ns, \(before) became \(roles())")
             }
             func leader() -> SimulatedNode? { self.world.nodes.first { $0.core?.inspect(.system)?.role == .leader } }

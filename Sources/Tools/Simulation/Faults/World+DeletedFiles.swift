@@ -7,7 +7,7 @@ extension World {
     /// The newest segment of a journal, while its node is down. Within the bound of `World+DamageBound`.
     func injectDeletedSegment(_ draw: inout Random) {
         let node = self.anyNode(&draw)
-        guard node.isRunning, node.core!.isReady, node.disk.condition == .well, self.damage(of: node).isEmpty,
+        guard node.isRunning, node.core!.reporter.isReady, node.disk.condition == .well, self.damage(of: node).isEmpty,
             self.isMinorityDamaged(with: node), !node.journal!.isFailing,
             let newest = node.journal!.extents.max(by: { $0.generation < $1.generation }), newest.durableBlocks > 0,
             newest.durableBlocks * JournalFormat.blockBytes < SimulatedJournal.segmentBytes / 2
@@ -22,8 +22,10 @@ extension World {
     /// A file of the quarantine of a running node is deleted or corrupted, while all other nodes have good copies.
     func injectQuarantineRot(_ draw: inout Random) {
         let node = self.anyNode(&draw)
-        guard let name = node.core?.keptTails.first, self.present.count > 2, self.changes == nil,
-            self.present.allSatisfy({ !$0.rottenTails.contains(name) && $0.core?.keptTails.contains(name) ?? false }),
+        guard let name = node.core?.tails.keptTails.first, self.present.count > 2, self.changes == nil,
+            self.present.allSatisfy({
+                !$0.rottenTails.contains(name) && $0.core?.tails.keptTails.contains(name) ?? false
+            }),
             let file = node.disk.file("quarantine/" + name)
         else { return }
         node.rottenTails.insert(name)

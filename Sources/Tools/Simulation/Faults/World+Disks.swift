@@ -121,7 +121,7 @@ extension World {
     func counts(_ members: [MemberID], in group: GroupID, by core: NodeCore) -> Bool {
         guard let voters = core.inspect(group)?.voters.sorted() else { return false }
         return voters == members
-            || members.allSatisfy(voters.contains) && voters.count <= core.copies(of: group)?.needed ?? 0
+            || members.allSatisfy(voters.contains) && voters.count <= core.table.copies(of: group)?.needed ?? 0
     }
 
     // MARK: The planted bug

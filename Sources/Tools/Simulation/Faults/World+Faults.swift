@@ -282,7 +282,7 @@ extension World {
         let group = Self.groups[Int(draw.below(2))]
         self.note(.transfer, node, group.rawValue)
         self.begin(node)
-        _ = node.core!.transfer(group, to: nil)
+        _ = node.core!.table.transfer(group, to: nil)
         self.scheduleTurn(node)
     }
 }

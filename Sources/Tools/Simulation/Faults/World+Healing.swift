@@ -23,7 +23,7 @@ extension World {
         try self.archive?.considerEnding()
         switch self.phase {
         case .recovering:
-            guard self.present.allSatisfy({ $0.isRunning && $0.core!.isReady }), self.isLed else { break }
+            guard self.present.allSatisfy({ $0.isRunning && $0.core!.reporter.isReady }), self.isLed else { break }
             self.enter(.demanding)
         case .demanding:
             guard self.clients.slots.allSatisfy({ $0.satisfied == Self.demandedOfEach && $0.owed.isEmpty }) else {
@@ -93,7 +93,7 @@ extension World {
             ("no halted replica", self.traps?.isSettled ?? true),
             ("a complete ledger", self.isLedgerComplete),
             ("the quarantine on all nodes", self.isQuarantineCopied),
-            ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.isReady ?? false }),
+            ("right states", self.present.allSatisfy { !self.isWrong($0) && $0.core?.reporter.isReady ?? false }),
             ("nothing rotten", self.isClean),
         ]
         return demands.filter { !$0.1 }.map(\.0)
@@ -107,7 +107,7 @@ extension World {
         for node in self.nodes {
             text += "\n  node \(node.number) \(node.power)\(node.isPaused ? ", paused" : "")"
             guard let core = node.core else { continue }
-            text += ", ready \(core.isReady)"
+            text += ", ready \(core.reporter.isReady)"
             if node.disk.capacity != nil { text += ", \(node.disk.freeBytes) bytes free" }
             for group in core.groupStatus {
                 text +=
@@ -115,9 +115,9 @@ extension World {
                 text += "last \(group.last) commit \(group.commit) applied \(group.applied)"
             }
             text += "; incidents followed \(core.followedIncidents), lacking \(self.lackingIncidents(of: node))"
-            text += "; tails untold \(core.untoldTails)"
+            text += "; tails untold \(core.tails.untoldTails)"
             for subject in core.containment?.openCases ?? [] { text += "; halted \(subject)" }
-            if self.isZoned { text += "; \(core.pendingBalance)" }
+            if self.isZoned { text += "; \(core.control.balancer.pendingBalance)" }
             if !node.wrongStates.isEmpty { text += "; wrong \(node.wrongStates.keys.map { "\($0)" }.sorted())" }
             if !node.wrongFiles.isEmpty { text += "; wrong on disk \(node.wrongFiles.keys.map { "\($0)" }.sorted())" }
             text += "; incarnation \(node.member.incarnation), open lost disks \(core.lostDisksOpen)"

@@ -256,7 +256,7 @@ extension World {
     func forgetGoneSnapshots(of node: SimulatedNode) {
         guard !node.goneSnapshots.isEmpty, let core = node.core else { return }
         node.goneSnapshots = node.goneSnapshots.filter { group, index in
-            core.namedSnapshots.contains { $0.0 == group && $0.1.index == index }
+            core.state.checkpoints.namedSnapshots.contains { $0.0 == group && $0.1.index == index }
                 && node.disk.file(SimulatedSnapshots.name(group, index)) == nil
         }
     }

@@ -41,7 +41,7 @@ extension World {
                 hasLasted(self.service.talksSince[node.index * count + $0.index])
                     && hasLasted(self.service.runsSince[$0.index])
             }
-            let isTurningAway = node.core!.outage.affects(.default) && self.options.bug != .keepsClients
+            let isTurningAway = node.core!.outages.outage.affects(.default) && self.options.bug != .keepsClients
             if isAlone, !isTurningAway, self.service.servedIn[node.index] == node.life {
                 throw Violation(.cutOffNodesRefuse, "node \(node.number) reaches nobody, and keeps its clients")
             }

@@ -38,7 +38,7 @@ extension World {
     private func change(_ leader: SimulatedNode, _ node: SimulatedNode, votes: Bool, in group: GroupID) -> Bool {
         self.begin(leader)
         defer { self.scheduleTurn(leader) }
-        return leader.core!.setVoting(node.member, votes, in: group)
+        return leader.core!.control.changer.setVoting(node.member, votes, in: group)
     }
 
     /// Of the highest term, where several believe that they lead; nil while it does not know what is committed.

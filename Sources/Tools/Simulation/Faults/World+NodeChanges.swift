@@ -167,7 +167,7 @@ extension World {
     /// Connections to nodes that are not known any more end.
     func keepRegister(of node: SimulatedNode) {
         node.register = node.core!.register
-        for peer in self.nodes where !node.core!.isKnown(peer.founder.node) {
+        for peer in self.nodes where !node.core!.roster.isKnown(peer.founder.node) {
             guard let link = node.peers[peer.index].link else { continue }
             self.connectionEnded(node, link, link.end(of: node.index))
             self.reset(link, from: link.end(of: node.index))

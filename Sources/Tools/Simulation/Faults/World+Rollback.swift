@@ -50,7 +50,7 @@ extension World {
 
     private var isWholeAndServing: Bool {
         self.present.allSatisfy { node in
-            node.isRunning && !node.isPaused && node.core!.isReady && node.version >= Feature.recovery.version
+            node.isRunning && !node.isPaused && node.core!.reporter.isReady && node.version >= Feature.recovery.version
                 && node.disk.condition == .well && self.damage(of: node).isEmpty && self.mayBeCopied(node)
         }
     }

@@ -32,7 +32,7 @@ extension World {
                 return world.dials(twin, beside: node, peer, until: end)
             }
             world.begin(peer)
-            let isFree = peer.core!.numberUse(twin.member, twin.history) == .free
+            let isFree = peer.core!.peerWatch.numberUse(twin.member, twin.history) == .free
             world.scheduleTurn(peer)
             if isFree, world.isAnswering(node, as: peer) {
                 throw Violation(

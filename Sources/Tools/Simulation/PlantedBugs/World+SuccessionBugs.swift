@@ -40,7 +40,7 @@ extension World {
     private func confirmByApplied(at node: SimulatedNode) {
         guard let term = node.servedTerm else { return }
         let confirming = self.reached(from: node).count { $0.core!.record(of: .default)?.term ?? 0 <= term }
-        if confirming * 2 > self.present.count { node.core!.misconfirm(.default) }
+        if confirming * 2 > self.present.count { node.core!.confirmer.misconfirm(.default) }
     }
 
     /// After a turn. That a primary is lost goes to whoever leads the system group next, as any command that had no answer does.

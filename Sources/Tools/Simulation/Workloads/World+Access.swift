@@ -171,7 +171,7 @@ extension World {
     func endAccessTurn(at node: SimulatedNode) throws {
         guard let load = self.access else { return }
         let process = self.accessProcess(of: node)
-        if !process.hasServed { process.hasServed = node.core!.mayServe }
+        if !process.hasServed { process.hasServed = node.core!.reporter.mayServe }
         if !process.waiters.isEmpty {
             for resume in process.waiters.takeDue(now: node.instant(at: self.now)) { resume() }
         }
@@ -240,7 +240,7 @@ extension World {
     /// - Returns: whether the reply was for this load.
     func takeForAccess(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) -> Bool {
         guard AccessLoad.clients.contains(reply.client) else { return false }
-        node.core!.closed(reply.client)
+        node.core!.desk.closed(reply.client)
         let answer = self.accessProcess(of: node).questions.removeValue(forKey: reply.client)
         answer?(reply.outcome == .answered ? Array(bytes) : nil)
         return true

@@ -159,7 +159,7 @@ extension World {
     func applicationAnswered(
         _ client: ClientID, _ reply: ArraySlice<UInt8>, _ outcome: Reply.Outcome, _ node: SimulatedNode
     ) throws {
-        node.core!.closed(client)
+        node.core!.desk.closed(client)
         guard let question = self.applications!.open[client] else { return }
         // Of what nobody knows the outcome, the end decides.
         guard outcome != .unknown else { return }

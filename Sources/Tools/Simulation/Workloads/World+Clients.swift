@@ -172,7 +172,7 @@ extension World {
         self.note(.clientClosed, node, client.connection, UInt64(client.owed.count))
         self.clients.disconnect(slot)
         self.begin(node)
-        node.core!.closed(client.connection)
+        node.core!.desk.closed(client.connection)
         self.scheduleTurn(node)
     }
 }

@@ -96,10 +96,10 @@ extension World {
             guard node.isRunning, !node.isPaused, !node.isStopping, let core = node.core else { continue }
             load.group = load.group ?? core.spaces.first { $0.name == DatabaseLoad.name }?.group.id
             if let group = load.group {
-                guard self.placed == nil || core.sqlHost(of: group) == node.member.node else { continue }
+                guard self.placed == nil || core.visits.sqlHost(of: group) == node.member.node else { continue }
                 let process = DatabaseProcess(self, on: node, group)
                 process.keepsCopy = self.placed != nil && self.random.chance(1, in: 2)
-                if process.keepsCopy { core.beginSQLSession(in: group) }
+                if process.keepsCopy { core.visits.beginSQLSession(in: group) }
                 load.processes[node.index] = process
                 self.followStrategy(at: node)
                 for _ in 0..<(self.options.seed % 2 == 0 || node.index > 0 ? 2 : 5) { BankClient.start(in: process) }
@@ -131,7 +131,7 @@ extension World {
                 self.scheduleTurn(node)
             }
             guard let process = load.processes[node.index],
-                core.sqlHost(of: group) != node.member.node || process.isEnding
+                core.visits.sqlHost(of: group) != node.member.node || process.isEnding
             else { continue }
             if process.keepsCopy { process.isEnding = true }
             // Now and then late: the core alone has to keep them from reading old pages.
@@ -141,7 +141,7 @@ extension World {
                 process.database.finish(.moved)
             }
             guard process.clients == 0 else { continue }
-            if process.keepsCopy { core.endSQLSession(in: group) }
+            if process.keepsCopy { core.visits.endSQLSession(in: group) }
             self.endDatabase(at: node)
         }
     }
@@ -149,7 +149,7 @@ extension World {
     /// Whether the reply was for the database's side of the node.
     func takeForDatabase(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) -> Bool {
         guard let load = self.database, DatabaseLoad.clients.contains(reply.client) else { return false }
-        node.core!.closed(reply.client)
+        node.core!.desk.closed(reply.client)
         var answer = SpaceAnswer(reply.outcome, bytes)
         if self.options.bug == .takesSilenceForNo, case .unknown = answer { answer = .notDone }
         if self.options.bug == .readsWithoutCopy, reply.outcome == .notRead, !node.core!.answersFromCopy(load.group!) {
@@ -161,7 +161,7 @@ extension World {
 
     func followStrategy(at node: SimulatedNode) {
         guard let group = self.database?.group else { return }
-        self.database!.processes[node.index]?.database.expectLosses(node.core!.mayLoseWrites(group))
+        self.database!.processes[node.index]?.database.expectLosses(node.core!.tails.mayLoseWrites(group))
     }
 
     func endDatabase(at node: SimulatedNode) { self.database?.processes.removeValue(forKey: node.index)?.kill() }

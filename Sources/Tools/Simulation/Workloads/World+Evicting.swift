@@ -49,7 +49,7 @@ extension World {
         guard self.phase == .faults, let load = self.evicting else { return }
         self.after(.milliseconds(1) + load.random.below(.milliseconds(8))) { $0.evictingAct() }
         let node = self.anyNode(&load.random)
-        guard let core = node.core, core.mayLimitSpaces else { return }
+        guard let core = node.core, core.memory.mayLimitSpaces else { return }
         load.group = load.group ?? core.spaces.first { $0.name == EvictingLoad.name }?.group.id
         guard let group = load.group else {
             guard core.nodes.count == self.voting.count, core.inspect(.system)?.role == .leader else { return }
@@ -114,7 +114,7 @@ extension World {
     /// Whether the reply was for this workload.
     func takeForEvicting(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool {
         guard let load = self.evicting, EvictingLoad.clients.contains(reply.client) else { return false }
-        node.core!.closed(reply.client)
+        node.core!.desk.closed(reply.client)
         guard let question = load.open.removeValue(forKey: reply.client)?.question, reply.outcome == .answered else {
             return true
         }

@@ -85,7 +85,7 @@ extension World {
     /// Whether the reply was for the files service of the node.
     func takeForFiles(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) -> Bool {
         guard let load = self.files, FilesLoad.clients.contains(reply.client) else { return false }
-        node.core!.closed(reply.client)
+        node.core!.desk.closed(reply.client)
         load.processes[node.index]?.answered(reply.client, SpaceAnswer(reply.outcome, bytes))
         return true
     }

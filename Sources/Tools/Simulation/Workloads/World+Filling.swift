@@ -38,6 +38,6 @@ extension World {
         guard self.ballast != nil else { return }
         node.disk.capacity = Ballast.diskBytes
         guard self.options.bug != .fillsTheMargin else { return }
-        node.core!.room = DiskRoom(free: node.disk.freeBytes, total: Ballast.diskBytes, wantedMargin: .max)
+        node.core!.disks.room = DiskRoom(free: node.disk.freeBytes, total: Ballast.diskBytes, wantedMargin: .max)
     }
 }

@@ -106,9 +106,10 @@ extension World {
         let copies = self.drawCopies(&draw)
         let command: CatalogCommand
         if let space {
-            command = core.command(for: SpaceTable.Change(name: core.space(of: space.parent)!.name, copies: copies))
+            command = core.control.planner.command(
+                for: SpaceTable.Change(name: core.space(of: space.parent)!.name, copies: copies))
         } else {
-            guard core.mayPlaceSpaces, core.nodes == self.voting.map(\.member) else { return }
+            guard core.control.planner.mayPlaceSpaces, core.nodes == self.voting.map(\.member) else { return }
             var wish = SpaceTable.Wish(name: "placed-\(core.spaces.count)", kind: .cache, members: core.nodes)
             (wish.isPlaced, wish.copies, wish.strategy, wish.maxLag) = (
                 true, copies, self.options.strategy, Self.maxLag

@@ -26,7 +26,7 @@ final class RoutedConnection: ShardRouterDelegate {
 
     func submit(_ kind: RequestKind, _ command: [UInt8], for question: Question) throws {
         guard let space = self.core.space(of: PlacedLoad.groups[0]) else { throw Refusal.unknownGroup }
-        let map = ShardMap(parts: self.core.parts(of: space))
+        let map = ShardMap(parts: self.core.table.parts(of: space))
         self.owed.append(question)
         do {
             _ = try command.withUnsafeBytes { try self.router.submit(kind, $0, from: 1, to: map, mayWait: true) }

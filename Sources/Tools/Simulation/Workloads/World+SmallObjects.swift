@@ -78,7 +78,8 @@ extension World {
 
     /// At all times: what has left a node's memory is in a pack on some disk. That may be a later pack than the node knows of.
     func checkPacks() throws {
-        guard let small = self.files?.small, let node = self.present.first(where: { $0.core?.isReady == true }) else {
+        guard let small = self.files?.small, let node = self.present.first(where: { $0.core?.reporter.isReady == true })
+        else {
             return
         }
         let disks = self.present.map(self.chunks)

@@ -93,7 +93,7 @@ extension World {
     }
 
     func spaceAnswered(_ client: ClientID, _ outcome: Reply.Outcome, _ node: SimulatedNode) {
-        node.core!.closed(client)
+        node.core!.desk.closed(client)
         guard case .increment(let group)? = self.spaces?.open.removeValue(forKey: client) else { return }
         // A wrong state's answer counts as none.
         if outcome == .answered, node.wrongStates[group] == nil { self.spaces!.spaces[group]!.acknowledged += 1 }

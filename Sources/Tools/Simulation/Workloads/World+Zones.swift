@@ -29,7 +29,7 @@ extension World {
     }
 
     var isBalanceAtRest: Bool {
-        !self.isZoned || self.present.allSatisfy { $0.core?.pendingBalance.isSettled ?? false }
+        !self.isZoned || self.present.allSatisfy { $0.core?.control.balancer.pendingBalance.isSettled ?? false }
     }
 
     /// At rest, no healthy node could take a copy from a zone that has two more than its own, or from a node in its own rack that
@@ -39,7 +39,7 @@ extension World {
         // A cache's shards are spread before all copies are.
         let placements = core.spaces.filter { !self.isSharded || $0.shard != nil }.compactMap { $0.placement?.wanted }
         func load(_ node: NodeID) -> Int { placements.count { $0.contains(node) } }
-        let healthy = self.voting.map(\.member.node).filter { core.layout.sites[$0]?.isImpeded == false }
+        let healthy = self.voting.map(\.member.node).filter { core.table.layout.sites[$0]?.isImpeded == false }
         for holders in placements {
             func copies(near node: NodeID) -> Int {
                 holders.count { self.position(of: $0).zone == self.position(of: node).zone }

@@ -1,0 +1,98 @@
+import Catalog
+import Replication
+
+/// What a node remembers between decisions about primaries and spares. The system group's leader makes them.
+final class Decisions: CorePart {
+    /// A term without a primary.
+    private struct Vacancy {
+        var term: Term
+        /// When this node began to look for one.
+        var since: Instant?
+        /// Reports from the replicas of a space of which this node is no member.
+        var standings: [Standing] = []
+    }
+
+    private var vacancies: [GroupID: Vacancy] = [:]
+    /// The version of the catalog's records that the local replicas know.
+    private var followed: (state: UInt64, revision: UInt64)?
+    private var isReviewDue = false
+    private var reviewedTerm: Term = 0
+    private var lastDecision: (index: LogIndex, term: Term)?
+    private var soleLoss: (node: NodeID, since: Instant)?
+
+    // MARK: Records
+
+    /// Whether this version of the records is new to the local replicas.
+    func follow(state: UInt64, revision: UInt64) -> Bool {
+        if let followed, followed == (state, revision) { return false }
+        self.followed = (state, revision)
+        self.requestReview()
+        return true
+    }
+
+    func groupOpened() { self.followed = nil }
+
+    func groupDropped(_ id: GroupID) { self.vacancies[id] = nil }
+
+    /// Has the records reviewed at the end of this turn, instead of at the next tick.
+    func requestReview() { self.isReviewDue = true }
+
+    /// - Parameter term: in which this node leads the system group. A new leader always reviews.
+    func takeReview(leading term: Term?) -> Bool {
+        defer { self.isReviewDue = false }
+        return self.isReviewDue || term != nil && term != self.reviewedTerm
+    }
+
+    func reviewed(in term: Term) { self.reviewedTerm = term }
+
+    // MARK: Decisions
+
+    func decide(_ command: CatalogCommand, in system: Group) {
+        let result = system.replica.propose(
+            .decision, payload: command.encoded(), wall: self.table.time(of: system), now: self.now,
+            into: &system.effects)
+        guard case .accepted(let index) = result else { return }
+        self.lastDecision = (index, system.replica.term)
+        system.isDue = true
+        self.effects.wantsTurn = true
+    }
+
+    /// Decisions are made one at a time, because each depends on the result of the last.
+    func hasUndecided(_ system: Group) -> Bool {
+        self.lastDecision.map { $0.term == system.replica.term && $0.index > system.appliedIndex } ?? false
+    }
+
+    /// For how long this voter has been the only one that is down.
+    func soleLoss(of node: NodeID, now: Instant) -> Nanoseconds {
+        if let loss = self.soleLoss, loss.node == node { return now - loss.since }
+        self.soleLoss = (node, now)
+        return 0
+    }
+
+    func endSoleLoss() { self.soleLoss = nil }
+
+    // MARK: Vacancies
+
+    /// Starts or continues the search for a primary.
+    func search(_ id: GroupID, in term: Term, now: Instant) -> (standings: [Standing], waited: Nanoseconds) {
+        var vacancy = self.vacancy(of: id, in: term)
+        let since = vacancy.since ?? now
+        vacancy.since = since
+        self.vacancies[id] = vacancy
+        return (vacancy.standings, now - since)
+    }
+
+    func hear(_ standing: Standing, of id: GroupID) {
+        var vacancy = self.vacancy(of: id, in: standing.term)
+        guard vacancy.term == standing.term else { return }
+        vacancy.standings.removeAll { $0.member == standing.member }
+        vacancy.standings.append(standing)
+        self.vacancies[id] = vacancy
+        self.requestReview()
+    }
+
+    private func vacancy(of id: GroupID, in term: Term) -> Vacancy {
+        if let known = self.vacancies[id], known.term >= term { return known }
+        return Vacancy(term: term)
+    }
+}

@@ -1,0 +1,228 @@
+import Catalog
+import Replication
+
+/// A change of the set that this primary has asked for, and whose outcome is not known.
+struct SetRequest {
+    /// In this node's stream into the system group.
+    var sequence: UInt64
+    var admitting: MemberID?
+}
+
+/// A member that was put out for being slow: it comes back later each time.
+struct SetPenalty {
+    var member: MemberID
+    var until: Instant
+    var length: Nanoseconds
+}
+
+/// What a primary does about the set whose copies count. It asks by its node's stream into the system group, like any
+/// command: so requests arrive once and in order, and their outcome is known when this node's own copy of the catalog has
+/// applied them. What an earlier run had under way its successor's session makes void.
+final class InSyncKeeper: CorePart {
+    private let decisions: Decisions
+    private let proof: DiskProof
+    private let disks: DiskWatch
+
+    init(_ table: GroupTable, decisions: Decisions, proof: DiskProof, disks: DiskWatch) {
+        (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
+        super.init(table)
+    }
+
+    /// Commits wait so long for a member that stands still, before it is asked out.
+    private func syncWait(for member: MemberID) -> Nanoseconds {
+        let isUnreachable = self.roster.place(ofPeer: member.node).map { self.roster.peers[$0].isUnreachable } ?? true
+        return .milliseconds(150) + 2 * self.roster.roundTrip + (isUnreachable ? 0 : 3 * self.roster.syncTime)
+    }
+
+    private static let longestPenalty = Nanoseconds.seconds(8)
+    /// A copy that is so much behind is not asked in yet.
+    private static let admissionLag: LogIndex = 1000
+
+    func superviseSet(of group: Group) {
+        guard group.isLeader, let appointment = group.replica.appointment else { return }
+        let system = self.table.wake(.system)!
+        if let request = group.setRequest {
+            guard system.origin.isEmpty || system.origin.firstUnapplied > request.sequence else { return }
+            group.setRequest = nil
+            group.replica.isHandingOver = false
+            if let member = request.admitting { self.endAdmission(of: member, in: group) }
+            if group.effects.successor != nil {
+                group.isDue = true
+                self.effects.wantsTurn = true
+                return
+            }
+        }
+        guard let record = self.catalog.records[group.id], record.version == appointment.version,
+            system.origin.state == .open
+        else { return }
+        guard record.strategy.isAppointed else { return self.considerStrategy(of: group, record) }
+        guard record.primary == self.turn.present else { return }
+        if record.counting.count > record.minCopies {
+            var away = record.counting.filter { self.roster.isAway($0) }
+            // No write has to wait for these first, and none would reach the log. They stay if their leaving would not help.
+            if !self.isShort(record, in: group) { away += record.counting.filter { group.replica.cannotWrite($0) } }
+            if self.disks.disk.isWell,
+                !self.roster.peers.contains(where: { record.counting.contains($0.member) && $0.isUnreachable })
+            {
+                away += record.counting.filter(self.isSlow)
+            }
+            let slow = record.counting.filter {
+                !away.contains($0) && group.replica.standsStill($0, for: self.syncWait(for: $0), now: self.now)
+            }
+            for member in slow { self.penalise(member, in: group) }
+            if !away.isEmpty || !slow.isEmpty { return self.request(.dismiss(away + slow), of: group, record) }
+        }
+        for member in record.copies where !record.counting.contains(member) {
+            let isAskedIn = group.replica.membership.voters.contains(member)
+            guard !self.table.isKeptOut(member, of: group.id),
+                let peer = self.roster.peers.first(where: { $0.member == member }),
+                self.proof.mayJoin(peer), !group.replica.cannotWrite(member),
+                !self.isSlow(member) || self.isShort(record, in: group)
+            else {
+                // It went away, is sick, or is to follow without counting. Commits would wait for it until it came back.
+                if isAskedIn { self.endAdmission(of: member, in: group) }
+                continue
+            }
+            if isAskedIn {
+                if group.replica.isAbreast(member) { return self.request(.admit(member), of: group, record) }
+                guard group.replica.standsStill(member, for: self.syncWait(for: member), now: self.now) else {
+                    continue
+                }
+                self.endAdmission(of: member, in: group)
+                self.penalise(member, in: group)
+            } else if group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex,
+                !group.replica.isBehind(member),
+                !group.setPenalties.contains(where: { $0.member == member && self.now < $0.until })
+            {
+                _ = group.replica.admit(member)
+                group.isDue = true
+                self.effects.wantsTurn = true
+            }
+        }
+        self.considerStrategy(of: group, record)
+    }
+
+    private func isSlow(_ member: MemberID) -> Bool {
+        self.roster.place(ofPeer: member.node).map { self.roster.peers[$0].disk?.isSlow == true } ?? false
+    }
+
+    /// Too few of those that count can write, so a slow copy is better than none.
+    private func isShort(_ record: GroupRecord, in group: Group) -> Bool {
+        let able = record.counting.count { member in
+            guard let at = self.roster.place(ofPeer: member.node) else { return self.disks.disk.isWell }
+            return !self.roster.isAway(member) && !self.roster.peers[at].isUnreachable
+                && !group.replica.cannotWrite(member)
+        }
+        return able < record.minCopies
+    }
+
+    /// Commits may have waited for it alone.
+    private func endAdmission(of member: MemberID, in group: Group) {
+        group.replica.admissionEnded(member)
+        group.isDue = true
+        self.effects.wantsTurn = true
+    }
+
+    private func penalise(_ member: MemberID, in group: Group) {
+        // Forgotten when it has been well for as long again.
+        let last = group.setPenalties.first { $0.member == member && self.now < $0.until + $0.length }
+        group.setPenalties.removeAll { $0.member == member }
+        let length = last.map { min(2 * $0.length, Self.longestPenalty) } ?? .seconds(1)
+        group.setPenalties.append(SetPenalty(member: member, until: self.now + length, length: length))
+    }
+
+    private func request(_ change: GroupRecord.Change, of group: Group, _ record: GroupRecord) {
+        let system = self.table.wake(.system)!
+        var request = SetRequest(sequence: system.origin.nextSequence)
+        switch change {
+        case .admit(let member): request.admitting = member
+        case .succeed, .convert: group.replica.isHandingOver = true
+        default: break
+        }
+        group.setRequest = request
+        self.table.tellCatalog(.changeGroups([GroupRecords.Change(group.id, madeOf: record.version, change)]))
+        self.effects.wantsTurn = true
+    }
+
+    /// A planned change: the successor has all that this primary has, which takes no more writes. It waits for the outcome of an
+    /// earlier request, for as long as the transfer lasts.
+    func handOver(_ group: Group, to member: MemberID) {
+        if group.setRequest != nil, group.replica.isTransferring { return }
+        group.effects.successor = nil
+        guard group.replica.isTransferring, group.replica.matchIndex(of: member) == group.replica.lastIndex,
+            let record = self.catalog.records[group.id], record.primary == self.turn.present,
+            let peer = self.roster.peers.first(where: { $0.member == member })
+        else { return }
+        let next = GroupRecord.Primary(member: member, run: peer.run)
+        let end = GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm)
+        self.request(
+            record.strategy.fateOfTail == .replaced
+                ? .appoint(next, lost: []) : .succeed(next, end, lost: [], isBlind: false),
+            of: group, record)
+    }
+}
+
+/// A space changes its strategy while it is used. The catalog has the wish, and the group's leader carries it out:
+///
+/// 1. It takes no more writes. Where voters give out the terms, now or from then on, it seals the log (`Replica+Seal`).
+/// 2. When all members have the whole log on disk it asks for the change, and waits for the answer.
+/// 3. The catalog has it lead on, by the other strategy.
+///
+/// So a planned change loses nothing, whatever the strategy. Where somebody is away or slow writes go on, and it is tried again.
+extension InSyncKeeper {
+    private var longestHold: Nanoseconds { .milliseconds(500) + 4 * self.roster.roundTrip + 4 * self.roster.syncTime }
+    private static let pauseBetweenTrials = Nanoseconds.seconds(1)
+
+    private func considerStrategy(of group: Group, _ record: GroupRecord) {
+        let votes = !record.strategy.isAppointed
+        guard let space = self.catalog.spaces[group.id], !group.replica.isTransferring else { return }
+        if group.replica.isSealed, !group.replica.hasSealed(record.version) {
+            // Whoever sealed it may have asked for the change already: the catalog decides, by what comes first.
+            return self.request(.unseal, of: group, record)
+        }
+        guard space.strategy != record.strategy else {
+            // The wish was taken back.
+            if group.replica.isHandingOver { self.goOn(group) }
+            return
+        }
+        if !group.replica.holdsProposals {
+            guard self.now >= group.conversion.pausedUntil, self.mayConvert(group, record) else { return }
+            group.conversion.heldSince = self.now
+        }
+        // Each acknowledgement may be the last one.
+        self.decisions.requestReview()
+        group.replica.isHandingOver = true
+        if votes || !space.strategy.isAppointed, !group.replica.hasSealed(record.version) {
+            let isSealed = group.replica.seal(
+                record.version, registerVersion: self.table.wishes(for: group).version,
+                wall: self.table.time(of: group),
+                into: &group.effects
+            )
+            group.replica.isHandingOver = isSealed
+            self.effects.wantsTurn = true
+        } else if group.replica.isHadByAll {
+            let end = GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm)
+            self.request(
+                .convert(space.strategy, self.turn.present, end, group.replica.membership), of: group, record)
+        } else if self.now - group.conversion.heldSince >= self.longestHold {
+            group.conversion.pausedUntil = self.now + Self.pauseBetweenTrials
+            if votes { self.request(.unseal, of: group, record) } else { self.goOn(group) }
+        }
+    }
+
+    private func goOn(_ group: Group) {
+        group.replica.isHandingOver = false
+        self.effects.wantsTurn = true
+    }
+
+    /// All members are there, and nearly abreast.
+    private func mayConvert(_ group: Group, _ record: GroupRecord) -> Bool {
+        let members = group.replica.membership
+        return record.isComplete(agreed: self.catalog.version) && group.replica.hasCommittedInTerm
+            && !group.replica.isMembershipChanging
+            && (members.voters + members.learners).allSatisfy { member in
+                (member == self.configuration.me || !self.roster.isGone(member))
+                    && group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex
+            }
+    }
+}

@@ -1,0 +1,360 @@
+import Catalog
+import Formats
+package import Replication
+
+/// A node that lost its disk comes back with a new incarnation, and takes the place of the old one in every group, by
+/// steps that each leader drives from what its log says: so it goes on where another leader left off.
+///
+/// | the membership says | then |
+/// |---|---|
+/// | the register has node N, and it is no member of the group (`MemberChanger`) | it becomes a learner |
+/// | node N votes with another incarnation than is connected | the connected one becomes a learner |
+/// | it is a learner that is to vote, and has the log | it votes, and the old one, or who leaves to it, does not, in one joint change |
+/// | node N follows without a vote, with another incarnation than is connected | the connected one follows in its place |
+/// | the change is joint | it ends by itself once committed (`Replica+Membership`) |
+///
+/// The old incarnation counts until the change is committed: a majority of the others has all that it acknowledged.
+package final class MemberChanger: CorePart {
+    /// So many entries may a learner be behind when it is made a voter.
+    private static let promotionLag: LogIndex = 100
+
+    private let proof: DiskProof
+    private let contents: ContentsWatch
+    private let tails: TailKeeper
+    private let visits: GuestKeeper
+    private var departures = Departures()
+    private(set) var hasLeft = false
+
+    init(_ table: GroupTable, proof: DiskProof, contents: ContentsWatch, tails: TailKeeper, visits: GuestKeeper) {
+        (self.proof, self.contents, self.tails, self.visits) = (proof, contents, tails, visits)
+        super.init(table)
+    }
+
+    func considerReplacements(in group: Group) {
+        guard self.mayChangeMembers(of: group) else { return }
+        let membership = group.replica.membership
+        let wishes = self.table.wishes(for: group)
+        for peer in self.roster.peers where self.proof.mayJoin(peer) && wishes.admits(peer.member.node) {
+            let member = peer.member
+            let old = membership.voters.first { $0.node == member.node }
+            let isWanted = old != nil || wishes.wants(member.node)
+            guard old != member,
+                isWanted || wishes.isAside(member.node)
+                    || membership.learners.contains(where: { $0.node == member.node })
+            else { continue }
+            if !membership.learners.contains(member) {
+                let learners = membership.learners.filter { $0.node != member.node } + [member]
+                self.change(group, voters: membership.voters, learners: learners, .learnerAdded(group.id, member))
+                return
+            }
+            // Whose vote was taken gets none by losing its disk.
+            guard isWanted else { continue }
+            // Not this leader's own: it hands over first (`considerLeavers`).
+            let predecessor = membership.voters.first {
+                wishes.successor(of: $0.node, among: membership.voters) == member.node && $0 != self.configuration.me
+            }
+            let match = group.replica.matchIndex(of: member)
+            // With the entry that made it a learner it has acknowledged something as one.
+            guard match >= group.replica.membershipIndex, match + Self.promotionLag >= group.replica.lastIndex,
+                !group.replica.isIncomplete(member), self.contents.mayVoteByContents(member.node, in: group.id)
+            else { continue }
+            if old == nil, predecessor == nil, self.handsOverFirst(group) { return self.standDown(in: group) }
+            self.change(
+                group, voters: membership.voters.filter { $0 != old && $0 != predecessor } + [member],
+                learners: membership.learners.filter { $0 != member } + (predecessor.map { [$0] } ?? []),
+                .promoted(group.id, member, old: old ?? predecessor))
+            return
+        }
+    }
+
+    /// A leader cannot swap its own vote for its successor's. If both voted, their zone could hold half of the votes.
+    private func handsOverFirst(_ group: Group) -> Bool {
+        guard let placement = group.placement, group.isLeaving, !self.table.zones.isEmpty else { return false }
+        return group.replica.membership.voters.contains {
+            placement.wants($0.node) && self.isReady($0.node, toLead: group)
+        }
+    }
+
+    /// Has a member of a group that this node leads vote, or follow without a vote: one change at a time.
+    ///
+    /// - Returns: whether the change is under way. Not so where another is, where the member has not all but the last 100
+    ///   entries, where an earlier disk of its node votes (whose place it takes by itself), and where nobody would be left
+    ///   to vote.
+    package func setVoting(_ member: MemberID, _ votes: Bool, in id: GroupID) -> Bool {
+        guard let group = self.table.wake(id), group.isLeader, group.replica.hasCommittedInTerm,
+            !group.replica.isMembershipChanging, !group.replica.isTransferring, !self.turn.isStopping
+        else { return false }
+        let membership = group.replica.membership
+        guard membership.voters.contains(member) != votes, membership.learners.contains(member) == votes,
+            !votes || group.replica.matchIndex(of: member) + Self.promotionLag >= group.replica.lastIndex,
+            votes || membership.voters.count > 1,
+            !membership.voters.contains(where: { $0.node == member.node && $0 != member })
+        else { return false }
+        return self.change(
+            group, voters: votes ? membership.voters + [member] : membership.voters.filter { $0 != member },
+            learners: votes ? membership.learners.filter { $0 != member } : membership.learners + [member],
+            .votingChanged(group.id, member, votes: votes))
+    }
+
+    /// One change at a time, and none by a register that is older than the one that the last change was made of:
+    ///
+    /// 1. Node 2 is removed. Its vote in a group is taken by the group's leader A, which is killed.
+    /// 2. B leads next, and has not yet applied the catalog's entry: by its register node 2 belongs to the group.
+    private func mayChangeMembers(of group: Group) -> Bool {
+        group.isLeader && group.replica.hasCommittedInTerm && !group.replica.isMembershipChanging
+            && !group.replica.isTransferring && !self.turn.isStopping && !group.replica.strategy.isAppointed
+            && self.table.wishes(for: group).version >= group.replica.membership.registerVersion
+            && self.knowsRoster(of: group)
+    }
+
+    /// A register that a peer has told of may be newer than a placement:
+    ///
+    /// 1. A space on all nodes is placed, and then node 6 is added. The group's leader has heard only of the second.
+    /// 2. It would make node 6 a voter, which finds that it is no holder, and deletes what it has acknowledged.
+    private func knowsRoster(of group: Group) -> Bool {
+        group.id == .system || group.placement != nil
+            || self.catalog.register.version >= self.roster.register.version
+                && self.catalog.spaces[group.id]?.placement == nil
+    }
+
+    @discardableResult
+    private func change(
+        _ group: Group, voters: [MemberID], learners: [MemberID], _ event: NodeEvent?
+    ) -> Bool {
+        let result = group.replica.changeMembership(
+            voters: voters, learners: learners, registerVersion: self.table.wishes(for: group).version,
+            wall: self.table.time(of: group),
+            now: self.now, into: &group.effects)
+        guard case .accepted = result else { return false }
+        if let event { self.effects.events.append(event) }
+        self.effects.wantsTurn = true
+        return true
+    }
+
+    func isReady(_ node: NodeID, toLead group: Group) -> Bool {
+        guard let at = self.roster.place(ofPeer: node), self.table.layout.sites[node]?.isImpeded != true else {
+            return false
+        }
+        let peer = self.roster.peers[at]
+        // A leader at one end of a broken link would be asked to hand over again (`LeaderEligibility`).
+        let reachesAll = self.roster.peers.allSatisfy { $0.isUnreachable || !peer.cannotReach($0) }
+        return self.proof.mayJoin(peer) && reachesAll && !self.table.isKeptOut(peer.member, of: group.id)
+            && group.replica.isReadyToLead(peer.member)
+            && group.replica.matchIndex(of: peer.member) >= group.probation.mark
+    }
+
+    private func considerPrimacy(in group: Group) {
+        guard group.isLeader, self.table.isKeptOut(self.configuration.me, of: group.id), !group.replica.isTransferring,
+            !self.turn.isStopping
+        else { return }
+        self.standDown(in: group)
+    }
+
+    /// Has the catalog retire those that committed memberships named once and no group names any more. Only who leads the
+    /// system group says so, and only while it sees every group that there is:
+    ///
+    /// 1. Node 5 keeps no copy of the spaces that node 4 keeps, and no group of its own names node 4 any more.
+    /// 2. Did it conclude that node 4's disk is gone, it would tell all others, and a healthy disk would be refused for ever.
+    func considerRetirements() {
+        for group in self.table.groups where self.turn.hasAdvanced(group) {
+            let committed = group.replica.committedMembership
+            guard committed != group.checkedMembership else { continue }
+            group.checkedMembership = committed
+            group.namedMembers.formUnion(committed.all)
+            self.departures.mayRetire = true
+        }
+        let system = self.table.wake(.system)!
+        guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState else { return }
+        if self.roster.register.version > 0, self.seesAllGroups { self.considerForgetting() }
+        guard self.departures.mayRetire, self.seesAllGroups else { return }
+        self.departures.mayRetire = false
+        var named = Set(self.catalog.spaces.spaces.flatMap { $0.placement?.members.all ?? [] })
+        for group in self.table.groups {
+            named.formUnion(group.replica.committedMembership.all)
+            named.formUnion(group.replica.membership.all)
+        }
+        for group in self.table.groups {
+            for member in group.namedMembers.subtracting(named).sorted() {
+                group.namedMembers.remove(member)
+                guard !self.catalog.retired.contains(member), self.departures.retire(member) else { continue }
+                self.table.tellCatalog(.retire(member))
+                self.effects.wantsTurn = true
+            }
+        }
+    }
+
+    /// Of a placed space the catalog has the members.
+    private var seesAllGroups: Bool {
+        self.catalog.spaces.spaces.allSatisfy { $0.placement != nil || self.table.groups[$0.group.id] != nil }
+    }
+
+    func acceptCopy(of id: GroupID, at node: NodeID, madeOf version: UInt64) {
+        guard let group = self.table.wake(id), let placement = group.placement, group.isLeader,
+            placement.version == version, placement.wants(node), group.replica.term >= placement.floor.term
+        else { return }
+        self.tell(.take(node), of: group, placement)
+    }
+
+    /// Tells the catalog who the members are, where it has others, or holders that are none.
+    func considerSettling(_ group: Group) {
+        guard group.isLeader, let placement = group.placement, group.replica.hasCommittedInTerm,
+            !group.replica.isMembershipChanging, self.table.followed.isCurrent
+        else { return }
+        var members = group.replica.membership
+        if group.replica.strategy.isAppointed {
+            // The catalog's own, and as new as the placement.
+            guard let appointment = group.replica.appointment else { return }
+            members = appointment.members
+            members.registerVersion = placement.version
+        }
+        if placement.surplus(beside: members).isEmpty {
+            guard (members.voters, members.learners) != (placement.members.voters, placement.members.learners) else {
+                return
+            }
+        } else if members.registerVersion < placement.version {
+            guard self.mayChangeMembers(of: group) else { return }
+            self.change(group, voters: members.voters, learners: members.learners, nil)
+            return
+        }
+        self.tell(.settle(members, group.position(of: group.replica.commitIndex)), of: group, placement)
+    }
+
+    /// One word at a time.
+    private func tell(_ change: SpacePlacement.Change, of group: Group, _ placement: SpacePlacement) {
+        let system = self.table.wake(.system)!
+        guard let host = group.host, system.origin.isEmpty || system.origin.firstUnapplied > host.lastWord else {
+            return
+        }
+        host.lastWord = system.origin.nextSequence
+        self.table.tellCatalog(.place([PlacementChange(group.id, madeOf: placement.version, change)]))
+        self.effects.wantsTurn = true
+    }
+
+    /// Whether some placed or supervised space has a copy at a node still: the cluster does not let go of it.
+    private func holdsCopies(_ node: NodeID) -> Bool {
+        if let member = self.roster.register[node]?.member,
+            self.table.groups.contains(where: { $0.isSupervised && $0.machine.needs(member) })
+        {
+            return true
+        }
+        return self.table.hasPlacedSpaces
+            && self.catalog.spaces.spaces.contains { $0.placement?.holders.contains(node) ?? false }
+    }
+}
+
+/// Nodes come and go as the catalog's register has it:
+///
+/// | the register | then |
+/// |---|---|
+/// | has a new node | it may connect; each group's leader makes it a learner, and a voter once it has the log (`considerReplacements`) |
+/// | has a spare, or one that is drained | each group's leader makes it a learner, or takes its vote |
+/// | has a node that is leaving | each group's leader takes its vote, for its successor where it has one, once others have what the group keeps beside its log; when it has none left it answers its clients, and stops |
+/// | has one that stopped | each leader lets go of it; when no group names it, who leads the system group has it forgotten |
+///
+/// Each step follows from what the groups' logs say, so whoever leads next goes on with it.
+extension MemberChanger {
+    // MARK: Leaving
+
+    func forgetLeaver(_ node: NodeID) { self.departures.forget(node) }
+
+    func reviewRetirements() { self.departures.mayRetire = true }
+
+    /// Takes the vote of a node that is to have none, or lets go of it once it has stopped: one change at a time.
+    func considerLeavers(in group: Group) {
+        if group.replica.strategy.isAppointed { return self.considerPrimacy(in: group) }
+        guard self.mayChangeMembers(of: group) else { return }
+        let membership = group.replica.membership
+        let wishes = self.table.wishes(for: group)
+        if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: wishes) }) {
+            // A change that the remaining voters cannot commit would stop the group, and could not be undone.
+            let remaining = membership.voters.filter { $0 != member }
+            let present = remaining.count { $0 == self.configuration.me || !self.roster.isGone($0) }
+            guard 2 * present > remaining.count, !group.machine.needs(member) else { return }
+            guard member != self.configuration.me else { return self.standDown(in: group) }
+            self.change(
+                group, voters: remaining, learners: membership.learners + [member],
+                .votingChanged(group.id, member, votes: false))
+        } else if let member = membership.learners.first(where: { member in
+            wishes.isLeaving(member.node)
+                && group.placement.map { self.visits.hasDrained(member, of: group.id, $0) } ?? self.mayBeLetGo(member)
+        }) {
+            self.change(
+                group, voters: membership.voters, learners: membership.learners.filter { $0 != member },
+                .memberLeft(group.id, member))
+        }
+    }
+
+    /// This leader is not to count: it hands over, and not to one that is to go as well.
+    private func standDown(in group: Group) {
+        var successor: NodeID?
+        if let placement = group.placement {
+            let wanted = group.replica.membership.voters.filter { placement.wants($0.node) && !self.roster.isGone($0) }
+            guard let best = wanted.max(by: { group.replica.matchIndex(of: $0) < group.replica.matchIndex(of: $1) })
+            else { return }
+            successor = best.node
+        }
+        _ = group.replica.transfer(to: successor, leavesAnyway: true, now: self.now, into: &group.effects)
+    }
+
+    private func isToFollow(_ voter: MemberID, in membership: Membership, by wishes: any Roster) -> Bool {
+        guard wishes.isLeaving(voter.node) else { return wishes.isAside(voter.node) }
+        // Its vote stays until the successor can have it (`considerReplacements`).
+        guard let successor = wishes.successor(of: voter.node, among: membership.voters), wishes.wants(successor)
+        else { return true }
+        return membership.voters.contains { $0.node == successor }
+    }
+
+    /// Whether a leaver may be let go of: it has stopped, or does not although nothing keeps it.
+    ///
+    /// 1. Node 1 is to leave, has no vote any more, and is killed before it hears so. The system group lets go of it.
+    /// 2. It is started again. By its own log it has a vote in a group that was dropped meanwhile, and it stays.
+    /// 3. Nobody tells it, as its leader has let go of it; and the other groups' leaders wait for it to stop.
+    func mayBeLetGo(_ member: MemberID) -> Bool {
+        guard !self.holdsCopies(member.node) else { return false }
+        let hasVote = self.table.groups.contains { group in
+            [group.replica.membership, group.replica.committedMembership].contains {
+                $0.voters.contains(member) || $0.outgoing.contains(member)
+            }
+        }
+        let time = self.departures.timeWithoutVote(of: member.node, hasVote: hasVote, now: self.now)
+        return self.roster.isGone(member) || time >= Self.patienceWithLeavers
+    }
+
+    private static let patienceWithLeavers = Nanoseconds.seconds(2)
+
+    /// This node is to go, and has no vote left: nobody needs it.
+    func considerOwnLeave() {
+        let me = self.configuration.me
+        guard !self.hasLeft, !self.turn.isStopping, self.roster.register.isLeaving(me.node) else { return }
+        let isNeeded = self.table.groups.contains { group in
+            group.isLeader
+                || [group.replica.membership, group.replica.committedMembership].contains {
+                    $0.voters.contains(me) || $0.outgoing.contains(me)
+                }
+        }
+        // A catalog that knows of its leave has all copies that it was ever given.
+        let isFree =
+            self.catalog.register.isLeaving(me.node) && !self.holdsCopies(me.node) && !self.tails.holdsOnlyCopyOfTail
+        // Forgotten by the catalog it is named by no group, whatever its own logs say.
+        guard !isNeeded && isFree || self.roster.register[me.node] == nil else { return }
+        self.hasLeft = true
+        self.effects.events.append(.left)
+    }
+
+    /// Has the catalog forget those who are gone from all groups.
+    private func considerForgetting() {
+        guard self.roster.register.version != self.departures.forgottenVersion,
+            self.roster.register.version == self.catalog.register.version
+        else { return }
+        let leaver = self.roster.register.nodes.first { node in
+            node.isLeaving && !self.holdsCopies(node.node)
+                && !self.table.groups.contains { group in
+                    [group.replica.membership, group.replica.committedMembership].contains { $0.names(node.node) }
+                }
+        }
+        guard let leaver else { return }
+        self.departures.forgottenVersion = self.roster.register.version
+        self.table.tellCatalog(.changeNodes(.forget(leaver.member), madeOf: self.roster.register.version))
+        self.effects.wantsTurn = true
+    }
+}

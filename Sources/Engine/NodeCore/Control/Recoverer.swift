@@ -1,0 +1,205 @@
+package import Catalog
+import Formats
+package import Replication
+
+/// What this node has of a group whose copies the catalog counts.
+package struct CopyStatus: Sendable {
+    package var leads: Bool
+    /// Of the log's last entry.
+    package var term: Term
+    package var index: LogIndex
+    package var isWhole: Bool
+}
+
+/// A space whose copies that counted are all gone for good. Nobody leads it by itself any more: what is left is older, and only a
+/// person may say that it is to do (`kintsugi space recover`).
+package final class Recoverer: CorePart {
+    private let journal: JournalBatcher
+    private let book: IncidentBook
+    private let proof: DiskProof
+    private let disks: DiskWatch
+    private let visits: GuestKeeper
+    private let placer: Placer
+
+    init(
+        _ table: GroupTable, journal: JournalBatcher, book: IncidentBook, proof: DiskProof, disks: DiskWatch,
+        visits: GuestKeeper, placer: Placer
+    ) {
+        (self.journal, self.book, self.proof, self.disks) = (journal, book, proof, disks)
+        (self.visits, self.placer) = (visits, placer)
+        super.init(table)
+    }
+
+    package func copy(of id: GroupID) -> CopyStatus? {
+        guard let group = self.table.wake(id) else {
+            return self.table.guests[id].map { _ in CopyStatus(leads: false, term: 0, index: 0, isWhole: false) }
+        }
+        return CopyStatus(
+            leads: group.isLeader && group.replica.hasCommittedInTerm && !self.lacksVoters(group),
+            term: group.replica.lastTerm, index: group.replica.lastIndex,
+            isWhole: group.canLead)
+    }
+
+    /// A primary that waits for copies which are away, and which it may not dismiss, takes no writes.
+    private func lacksVoters(_ group: Group) -> Bool {
+        self.disks.lacksCopies(group)
+            && self.catalog.records.ofAppointed(group.id)?.counting.contains(where: self.roster.isAway) ?? false
+    }
+
+    /// For the ledger.
+    package func change(by recovery: Recovery) -> Incident.GroupChange {
+        let record = self.catalog.records[recovery.group] ?? .ofVotingGroup
+        let node = recovery.primary.member.node
+        let former = record.primary?.member ?? record.former ?? recovery.lost.first
+        return record.changeByRecovery(of: recovery.group, from: former?.node ?? node, to: node)
+    }
+
+    /// This node's copy is to be the first of a new era.
+    /// - Parameter compared: nodes whose copies are no better.
+    package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {
+        guard let group = self.table.wake(space.group.id) else { return try self.emptyRecovery(of: space) }
+        let record = self.catalog.records[group.id] ?? .ofVotingGroup
+        guard record.strategy.isAppointed || space.placement != nil else {
+            throw CatalogRefusal(
+                "'\(space.name)' uses consensus on all nodes: if its majority is lost, so is the cluster's, and `kintsugi recover` makes a new one"
+            )
+        }
+        let voting = Set(group.replica.membership.all + (space.placement?.members.all ?? [])).sorted()
+        let others = (record.strategy.isAppointed ? record.copies : voting).filter { copy in
+            copy != self.configuration.me
+                && !(compared.contains(copy.node) && self.roster.peers.contains { $0.member == copy && $0.isConnected })
+        }
+        if let there = others.first(where: { self.roster.isUp($0.node) && !self.roster.isAway($0) }) {
+            throw CatalogRefusal("node \(there) is running, and its copy may be newer: try again")
+        }
+        var recovery = Recovery(
+            group: group.id, madeOf: record.version, primary: self.turn.present,
+            end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: others)
+        let waiting = self.spaces(needing: others, besides: group.id)
+        guard waiting.isEmpty || space.placement != nil else {
+            let names = waiting.map { "'\($0.name)'" }.joined(separator: ", ")
+            throw CatalogRefusal(
+                "the disks that would be given up hold most copies of \(names): recover or drop that first")
+        }
+        recovery.keepsDisks = !waiting.isEmpty
+        return recovery
+    }
+
+    /// No node that can be reached has a copy of the cache, and this one is to begin an empty one.
+    private func emptyRecovery(of space: Space) throws(CatalogRefusal) -> Recovery {
+        let id = space.group.id
+        guard space.rules.holdsKeys, let placement = space.placement else {
+            throw CatalogRefusal("node \(self.configuration.me.node) keeps no copy of '\(space.name)'")
+        }
+        guard self.table.hasAgreed(on: .emptyRecovery) else {
+            throw CatalogRefusal("starting a cache empty needs all nodes to be upgraded: see `kintsugi node list`")
+        }
+        if let holder = placement.holders.first(where: self.roster.isUp) {
+            throw CatalogRefusal(
+                "node \(holder) is running, and keeps a copy of '\(space.name)': take --from \(holder)")
+        }
+        guard self.table.followed.isCurrent, self.table.recovered[id]?.isDropped != false,
+            !self.journal.hasPendingMark(of: id),
+            self.visits.startsWithPlacement(of: self.table.guests[id])
+        else { throw CatalogRefusal("node \(self.configuration.me.node) is not ready for a copy yet: try again") }
+        guard self.placer.candidates(in: self.roster.register).contains(self.configuration.me.node) else {
+            throw CatalogRefusal("node \(self.configuration.me.node) takes no copies: name another one with --from")
+        }
+        let record = self.catalog.records[id] ?? .ofVotingGroup
+        // A member that is no holder any more has deleted its copy, and its disk is in use.
+        let lost = placement.members.all.filter { placement.holders.contains($0.node) }
+        var recovery = Recovery(
+            group: id, madeOf: record.version, primary: self.turn.present, end: GroupRecord.LogEnd(index: 0, term: 0),
+            lost: lost)
+        recovery.startsEmpty = true
+        recovery.keepsDisks = !self.spaces(needing: lost, besides: id).isEmpty
+        return recovery
+    }
+
+    /// A disk is put aside with all that is on it, and may have what another space cannot do without.
+    private func spaces(needing disks: [MemberID], besides id: GroupID) -> [Space] {
+        self.table.spaces.filter { other in
+            guard other.group.id != id, let voters = other.placement?.members.voters else { return false }
+            return voters.contains(where: disks.contains)
+                && voters.count { disks.contains($0) || self.roster.isAway($0) } * 2 >= voters.count
+        }
+    }
+}
+
+/// The cluster continues from each group's most advanced log, after a majority of its disks went back (`DiskProof`).
+///
+/// - In a group that votes, a restored node votes as if it had that log (`ReplicaConfiguration.floor`). Every majority includes
+///   a restored node, so only a replica with that log can be elected.
+/// - In a group with an appointed primary, the system group's leader begins a new era with the copy that has that log.
+///
+/// Writes that were acknowledged after the newest copy was made are lost. Nobody can count them, so the ledger records that there
+/// may be some.
+extension Recoverer {
+    /// A placed group that votes elects nobody if its most advanced log is at a replica that may not stand, such as a learner.
+    /// That replica begins a new era, as `space recover` would. A learner that stayed up may still name its former leader,
+    /// since only an election would tell it otherwise.
+    private func takeOverUnelectableGroups(after restoration: Restoration) {
+        let me = self.configuration.me
+        for log in restoration.logs where log.holder == me {
+            let record = self.catalog.records[log.group] ?? .ofVotingGroup
+            guard self.system.origin.isEmpty, !record.strategy.isAppointed, record.term.era <= log.era,
+                let group = self.table.groups[log.group], group.isSound,
+                group.replica.leader.map(restoration.restored.contains) ?? true,
+                group.durableEnd == log.position, self.isUnelectable(group, after: restoration)
+            else { continue }
+            let end = GroupRecord.LogEnd(index: log.position.index, term: log.position.term)
+            let recovery = Recovery(
+                group: group.id, madeOf: record.version, primary: self.turn.present, end: end, lost: [])
+            self.table.tellCatalog(.recover(recovery))
+            self.effects.wantsTurn = true
+        }
+    }
+
+    /// Every majority includes a restored node, and every voter's log ends below what such a node demands.
+    private func isUnelectable(_ group: Group, after restoration: Restoration) -> Bool {
+        guard let placement = group.placement else { return false }
+        let floor = max(group.durableEnd, placement.floor)
+        // The catalog may still list this replica as a voter, although its own log has taken the vote away.
+        let hasLostVote = group.replica.role == .learner && !group.replica.mayStand
+        return [placement.members, group.replica.membership].allSatisfy { members in
+            !Quorum.decides(members) { !restoration.restored.contains($0) }
+                && (members.voters + members.outgoing).allSatisfy { voter in
+                    if voter == self.configuration.me { return group.durableEnd < floor || hasLostVote }
+                    let report = self.roster.peers.first { $0.member == voter && $0.isConnected }?.logReport
+                    return report?.logs.contains { $0.group == group.id && $0.position >= floor } == false
+                }
+        }
+    }
+
+    func superviseRestoration() {
+        if let known = self.proof.restoration ?? self.roster.peers.lazy.compactMap({ $0.logReport?.restoration }).first,
+            self.proof.identity.isProven, self.table.isCatalogCurrent
+        {
+            self.takeOverUnelectableGroups(after: known)
+        }
+        guard let restoration = self.proof.restoration, self.proof.identity.isProven, self.table.isCatalogCurrent,
+            self.table.hasAgreed(on: .recovery)
+        else { return }
+        self.book.damaged(.rolledBack)
+        guard restoration.logs.allSatisfy(self.hasCaughtUp), restoration.restored.allSatisfy(self.isBack) else {
+            return
+        }
+        self.book.repaired(
+            .rolledBack, bytes: 0,
+            action: "continued from the most advanced logs: writes after the newest copy of a disk may be lost")
+        self.book.repairedAll(.rolledBack)
+        self.proof.endRestoration()
+    }
+
+    private func hasCaughtUp(with log: DiskLog) -> Bool {
+        if let record = self.catalog.records.ofAppointed(log.group), record.term.era <= log.era { return false }
+        return self.table.groups[log.group].map { $0.durableEnd >= log.position } ?? true
+    }
+
+    /// Until then this node must not look sound to it: it would set aside a disk that may have some group's most advanced log.
+    private func isBack(_ member: MemberID) -> Bool {
+        guard member != self.configuration.me, let at = self.roster.place(ofPeer: member.node) else { return true }
+        return self.roster.peers[at].run != 0
+            && (self.roster.peers[at].member != member || !self.roster.peers[at].isStale)
+    }
+}

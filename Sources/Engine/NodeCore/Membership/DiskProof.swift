@@ -1,0 +1,487 @@
+import Catalog
+import Formats
+package import Replication
+
+/// This disk is an older copy of itself.
+struct Rollback {
+    var seenBy: NodeID
+    var askedAt: Instant?
+    var isLossAccepted = false
+    var hasSaidThatItWaits = false
+}
+
+/// What a node whose disk went back is waiting for.
+package struct RollbackStatus: Sendable, Equatable {
+    /// Voters that have not reported.
+    package var absent: [NodeID]
+    /// The voters that are present are a majority, so that accepting the loss would let them continue.
+    package var mayContinue: Bool
+}
+
+/// Whether this node's disk is the one that made its promises.
+///
+/// A run is *noted* by a peer when the peer has it in its file. A peer notes the run only of a disk whose history has
+/// all that the peer noted before. Before a node votes, acknowledges or opens a session in a run, enough others have
+/// noted that run and told what they remember (`considerProof`). So, of any later start from an older copy of its disk,
+/// or from an empty one, one of those that it must hear from does not note it, and tells it why:
+///
+/// 1. B votes in its run 5, which A has noted. B's disk is replaced by a copy of its run 3.
+/// 2. B starts as run 4. A tells it of run 5: B is lost, and takes a new incarnation.
+/// 3. Had A noted run 5 in memory alone, and lost its power, B would vote again in a term in which it has voted.
+package final class DiskProof: CorePart {
+    /// For so long it has been connected: two processes under one number take the connection from each other.
+    private static let settledAfter = Nanoseconds.milliseconds(500)
+
+    private(set) var identity: DiskIdentity
+    private(set) var runMemory: RunMemory
+    /// This disk is an older copy of itself, and what to do about that is not decided yet.
+    private var rollback: Rollback?
+    /// This disk went back with a majority of the others, and the groups have not all caught up yet.
+    private(set) var restoration: Restoration?
+
+    override init(_ table: GroupTable) {
+        let configuration = table.configuration
+        let isEmpty = table.recovered.values.allSatisfy {
+            $0.hardState == .initial && $0.snapshot == nil && $0.entries.isEmpty && $0.isWhole && !$0.isDropped
+        }
+        self.identity = DiskIdentity(configuration, beganEmpty: isEmpty)
+        self.runMemory = RunMemory(configuration.peerRuns)
+        self.restoration = configuration.restoration
+        super.init(table)
+    }
+
+    /// What is remembered of others' runs, for a hello to be judged by.
+    package func isRetired(_ member: MemberID) -> Bool { self.runMemory.runs.isRetired(member) }
+
+    package var refusesToFound: Bool { self.identity.refusesToFound }
+
+    /// Whether any group counts this node's incarnation as a voter.
+    private var isMember: Bool {
+        let me = self.configuration.me
+        return self.table.groups.contains {
+            $0.replica.membership.voters.contains(me) || $0.replica.membership.outgoing.contains(me)
+        }
+    }
+
+    // MARK: Noting
+
+    /// A member has connected: what it shows of its disk's starts is compared with what is known, and noted.
+    func meet(_ at: Int, with history: RunHistory) {
+        let member = self.roster.peers[at].member
+        self.roster.peers[at].history = history
+        self.roster.peers[at].isStale = !self.runMemory.runs.knows(member, as: history)
+        if !self.roster.peers[at].isStale, self.runMemory.runs.note(member, history.last) { self.runMemory.changed() }
+        // It hears what we know in either case.
+        self.roster.peers[at].owesVersion = self.runMemory.version
+        if self.runMemory.runs.isRetired(member) { self.effects.events.append(.retiredPeer(member)) }
+    }
+
+    /// A peer's memory has come: of this node's own disk among others.
+    func receiveRuns(_ runs: PeerRuns, from at: Int) {
+        guard !self.identity.isLost else { return }
+        let me = self.configuration.me
+        for known in runs.members where known.member != me { self.learn(known) }
+        if !runs.knows(me, as: self.configuration.history) {
+            return self.foundRollback(seenBy: self.roster.peers[at].member.node, runs)
+        }
+        let others = runs.members.filter { $0.member.node == me.node && $0.member != me }
+        // Somebody was here before, under this number.
+        if self.identity.isNewborn, !others.isEmpty {
+            return self.loseDisk(seenBy: self.roster.peers[at].member.node, runs)
+        }
+        if !self.isMember, others.contains(where: { ($0.marks.last?.run ?? 0) >= self.configuration.run }) {
+            self.identity.lose()
+            return self.effects.events.append(.runBehind(self.runMemory.runs.latestRun(of: me.node)))
+        }
+        self.roster.peers[at].hasNoted = runs[me]?.marks == [self.configuration.history.last]
+        self.roster.peers[at].isIntroduced = true
+        self.roster.peers[at].remembersAll = runs.isComplete
+        self.roster.peers[at].heardVersion = self.runMemory.version
+    }
+
+    /// Somebody else's knowledge of a member. Of one that has shown its history here, only what that does not have is
+    /// news: then its disk is an old copy; or, where the start is a later one, our connection leads to a process that is
+    /// gone.
+    private func learn(_ known: MemberRuns) {
+        let at = self.roster.peers.firstIndex { $0.member == known.member && !$0.history.marks.isEmpty }
+        for mark in known.marks {
+            if let at, self.roster.peers[at].history.covers(mark) { continue }
+            guard self.runMemory.runs.add(known.member, mark) else { continue }
+            self.runMemory.changed()
+            guard let at else { continue }
+            if mark.run <= self.roster.peers[at].history.last.run { self.roster.peers[at].isStale = true }
+            self.roster.peers[at].owesVersion = self.runMemory.version
+        }
+        if known.isRetired { self.retire(known.member) }
+    }
+
+    func retire(_ member: MemberID) {
+        guard self.runMemory.runs.retire(member) else { return }
+        self.runMemory.changed()
+        for at in self.roster.peers.indices where self.roster.peers[at].member == member {
+            self.roster.peers[at].isStale = true
+            self.roster.peers[at].owesVersion = self.runMemory.version
+            if self.roster.peers[at].isConnected { self.effects.events.append(.retiredPeer(member)) }
+        }
+    }
+
+    /// A replica's committed entries are not the group's leader's: older copies of disks were restored.
+    ///
+    /// 1. Nodes 1, 2 and 3 are copied one after the other, while they serve, and all copies are restored.
+    /// 2. 1 and 2 go on from what they have, and write. 3 has a later state: its disk will never fit in again.
+    ///
+    /// So the history that a majority has is the group's, be the odd one its follower or its leader. What is on that disk is
+    /// put aside whole, for a person who wants it.
+    func judgeContradiction(in group: Group, with member: MemberID) {
+        let term = group.replica.term
+        guard group.isLeader else {
+            guard group.replica.leader == member else { return }
+            return self.effects.messages.append((member.node, .contradiction(group: group.id, term: term)))
+        }
+        if group.contradicting.term != term { group.contradicting = (term, []) }
+        group.contradicting.members.insert(member)
+        if Quorum.decides(group.replica.membership, { group.contradicting.members.contains($0) }) {
+            self.loseDisk(seenBy: member.node, self.runMemory.runs)
+        } else if group.replica.hasCommittedInTerm {
+            self.effects.messages.append((member.node, .contradiction(group: group.id, term: term)))
+        }
+    }
+
+    /// What this node promised is forgotten: it must not go on under its name. Of one that was at work already, and is told of
+    /// a later run, another process has taken the place. Its disk is retired where the node was removed while it was cut off; but
+    /// also where a space went on without it, and then it stays.
+    func loseDisk(seenBy node: NodeID, _ runs: PeerRuns) {
+        let me = self.configuration.me
+        if self.identity.isProven, runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
+        // Also after a start: the first peer that it reaches may know of the retired disk, and not yet that the node is gone.
+        if runs.isRetired(me), self.roster.register.isLeaving(me.node) { return self.end(.removed) }
+        self.identity.lose()
+        for group in self.table.wakeAll() { group.replica.abstain(true) }
+        self.identity.doubt()
+        self.effects.events.append(
+            .diskLost(
+                seenBy: node,
+                after: max(
+                    runs.latestRun(of: self.configuration.me.node),
+                    self.runMemory.runs.latestRun(of: self.configuration.me.node), self.configuration.run)))
+    }
+
+    // MARK: The file
+
+    /// The file holds what `effects.peerRuns` asked for under this number.
+    package func peerRunsDurable(_ version: UInt64) {
+        self.runMemory.written(version)
+        self.effects.wantsTurn = true
+    }
+
+    /// It could not be written: peers whose runs are not noted are not counted, nor told anything.
+    package func peerRunsFailed(_ version: UInt64) { self.runMemory.failed(version, now: self.now) }
+
+    /// Returns the version that will replace the file.
+    func rewriteRuns() -> UInt64 {
+        self.runMemory.changed()
+        return self.runMemory.version
+    }
+
+    /// Once a turn: what is new goes to the file; what is there, to the peers.
+    func settleRuns() {
+        // Founders wait for all others to note their runs, so one that refuses keeps the rest from founding too.
+        guard !self.identity.isLost, !self.identity.refusesToFound else { return }
+        self.considerProof()
+        for at in self.roster.peers.indices where self.roster.peers[at].isConnected {
+            guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
+            self.roster.peers[at].owesVersion = nil
+            var runs = self.runMemory.durable
+            // A disk that went back has forgotten other nodes' runs too.
+            if self.rollback != nil { runs.isComplete = false }
+            self.effects.messages.append((self.roster.peers[at].member.node, .runs(runs)))
+        }
+        if let write = self.runMemory.takeWrite(now: self.now) { self.effects.peerRuns = write }
+    }
+
+    /// Counts who has noted this run. Of n voters of the system group, and of those before them while these change:
+    ///
+    /// - A node that is born with its cluster, on an empty disk, waits for *all* others. Nothing tells it from one whose
+    ///   disk was wiped but what others remember, and any one of them may be the only one who does: B is wiped and
+    ///   meets C, which was never there before; A, which knows of B, is away.
+    /// - A node whose memory of others is not complete (a new disk; a file that cannot be read) first hears from a
+    ///   majority whose memory is, itself not counted: what it noted of some other's run before, one of them noted too.
+    ///   Or from all others, whatever they remember: more than all of it there is not.
+    /// - Else a majority, itself included, of those whose memory is complete.
+    private func considerProof() {
+        guard !self.identity.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
+        let me = self.configuration.me.node
+        let heard = self.roster.peers.filter { $0.hasNoted && $0.heardVersion <= self.runMemory.durableVersion }
+        let full = heard.filter(\.remembersAll).map(\.member.node)
+        let voters = self.table.systemMembers
+        if !self.runMemory.runs.isComplete {
+            guard
+                heard.count == self.roster.peers.count
+                    || (!self.identity.isNewborn && Quorum.decides(voters) { $0.node != me && full.contains($0.node) })
+            else { return }
+            self.runMemory.runs.isComplete = true
+            self.runMemory.changed()
+            // Those who count only whole memories hear it.
+            for at in self.roster.peers.indices { self.roster.peers[at].owesVersion = self.runMemory.version }
+        } else {
+            guard Quorum.decides(voters, { $0.node == me || full.contains($0.node) }) else { return }
+        }
+        self.identity.prove()
+        for group in self.table.wakeAll() {
+            group.replica.abstain(false)
+            group.replica.awaitAllVoters(until: self.now + self.configuration.startGrace)
+        }
+        self.effects.wantsTurn = true
+    }
+
+    /// Of a cluster that was born with one node, this is the first, and its disk is empty. Others may have joined since:
+    ///
+    /// 1. The cluster has grown to three nodes. Node 1's disk is replaced by an empty one, formatted from the first seed.
+    /// 2. By that seed node 1 is alone, and would take writes as another cluster of the same name.
+    ///
+    /// They send their beats to it, so a second is enough to hear of them (`discover`).
+    private var waitsForStrangers: Bool {
+        self.identity.isNewborn && self.roster.peers.isEmpty && self.now - self.turn.startedAt < .seconds(1)
+    }
+
+    /// Says once, after a while, for whom it waits.
+    func considerPatience() {
+        guard !self.identity.isProven, self.rollback == nil, self.now - self.turn.startedAt > .seconds(5),
+            self.identity.takeWarning()
+        else { return }
+        let missing = self.roster.peers.filter { !$0.hasNoted }.map(\.member.node)
+        self.effects.events.append(.unproven(missing: missing, isNewborn: self.identity.isNewborn))
+    }
+
+    /// The group's log has a session of a later run of this node.
+    func foundLaterSession(_ run: Run) {
+        guard !self.identity.isLost else { return }
+        if self.configuration.founders.contains(self.configuration.me) {
+            var runs = PeerRuns()
+            runs.add(self.configuration.me, RunMark(run: run, token: 0))
+            self.loseDisk(seenBy: self.configuration.me.node, runs)
+        } else {
+            // The former disk's.
+            self.identity.lose()
+            self.effects.events.append(.runBehind(run))
+        }
+    }
+
+    /// This process counts for nothing any more, as a later one has taken over, or the node was removed. It ends, and moves no
+    /// file:
+    ///
+    /// 1. A machine is frozen. Its volume is attached to another one, where the node goes on.
+    /// 2. The first machine wakes, hears of the later run, and takes its disk for an old copy.
+    /// 3. It would put aside the very files that the other one works on.
+    func end(_ reason: NodeEvent) {
+        guard !self.identity.isLost else { return }
+        self.identity.lose()
+        for group in self.table.wakeAll() { group.replica.abstain(true) }
+        self.effects.events.append(reason)
+    }
+
+    /// A node that proves the cluster's key is not in the register that is known here. It joined while this one was away, and
+    /// tells what there is. Not so one that was removed: its disk is retired.
+    package func discover(_ member: MemberID) {
+        guard member.node != self.configuration.me.node, !self.roster.isKnown(member.node),
+            !self.runMemory.runs.isRetired(member)
+        else { return }
+        self.roster.peers.append(Peer(member: member))
+        self.roster.peers.sort { $0.member.node < $1.member.node }
+    }
+
+    func mayJoin(_ peer: Peer) -> Bool {
+        peer.isConnected && !peer.isUnreachable && !peer.isStale && self.now - peer.connectedAt >= Self.settledAfter
+            && !self.runMemory.runs.isRetired(peer.member)
+    }
+
+    func endRestoration() {
+        self.restoration = nil
+        for at in self.roster.peers.indices { self.sendLogReport(to: at) }
+        self.effects.events.append(.restorationEnded)
+    }
+}
+
+/// A disk that is an older copy of itself has forgotten votes and entries. Its node takes no part in any group, keeps its files,
+/// and asks the other voters about their disks:
+///
+/// | the reports show | then |
+/// |---|---|
+/// | a majority whose disks are sound | they have everything: this disk is set aside, and the node joins as a new member |
+/// | no such majority, and every voter is present | the cluster continues from each group's most advanced log (`Recoverer`) |
+/// | neither | it waits, until a voter returns or an operator accepts the loss |
+///
+/// Without the wait, restoring all disks from copies of different moments would leave only the newest one, which is no majority.
+extension DiskProof {
+    private static let reportInterval = Nanoseconds.milliseconds(100)
+    /// Logs may hold sessions of runs that every surviving memory has forgotten.
+    private static let runMargin: Run = 1024
+
+    /// A peer remembers a start that this disk does not have.
+    private func foundRollback(seenBy node: NodeID, _ runs: PeerRuns) {
+        let me = self.configuration.me
+        let mayBeReplaced =
+            self.identity.isProven && self.roster.presence.mayHaveBeenReplaced(now: self.now)
+            && runs.latestRun(of: me.node) > self.configuration.run
+        guard !self.identity.beganEmpty, !runs.isRetired(me), !mayBeReplaced else {
+            return self.loseDisk(seenBy: node, runs)
+        }
+        // Remembered, so that a restart among nodes that do not know of it changes nothing.
+        for mark in runs[me]?.marks ?? [] where !self.configuration.history.covers(mark) {
+            if self.runMemory.runs.add(me, mark) { self.runMemory.changed() }
+        }
+        guard self.rollback == nil else { return }
+        self.rollback = Rollback(seenBy: node)
+        self.identity.doubt()
+        for group in self.table.wakeAll() { group.replica.abstain(true) }
+        for at in self.roster.peers.indices { self.roster.peers[at].owesVersion = self.runMemory.version }
+        // Other old copies have elected it. A new run leads nothing.
+        if self.table.groups.contains(where: \.isLeader) {
+            self.identity.lose()
+            self.effects.events.append(.runBehind(self.configuration.run))
+        }
+    }
+
+    /// At the start: goes on with what an earlier run found out or decided.
+    func resumeRollback() {
+        let me = self.configuration.me
+        if !self.runMemory.runs.knows(me, as: self.configuration.history) { self.rollback = Rollback(seenBy: me.node) }
+        for member in self.restoration?.absent ?? [] { self.retire(member) }
+    }
+
+    // MARK: Reports
+
+    private var diskLogs: [DiskLog] {
+        let me = self.configuration.me
+        let open = self.table.groups.map { group in
+            DiskLog(group: group.id, holder: me, position: group.durableEnd, era: group.replica.term.era)
+        }
+        // The catalog shows most groups only when it has a leader.
+        let waiting = self.table.recovered.values.filter { !$0.isDropped }.sorted { $0.group < $1.group }.map { group in
+            DiskLog(
+                group: group.group, holder: me, position: LogPosition(term: group.end.term, index: group.end.index),
+                era: group.hardState.term.era)
+        }
+        return open + waiting
+    }
+
+    func sendLogReport(to at: Int) {
+        guard self.roster.peers[at].isConnected, self.roster.peers[at].version >= Feature.recovery.version else {
+            return
+        }
+        let state: LogReport.State =
+            self.rollback.map { $0.isLossAccepted ? .acceptsLoss : .rolledBack }
+            ?? (self.identity.isProven ? .sound : .unproven)
+        let report = LogReport(
+            state, members: self.system.replica.membership, membersIndex: self.system.replica.membershipIndex,
+            logs: self.diskLogs, restoration: self.restoration)
+        self.effects.messages.append((self.roster.peers[at].member.node, .logReport(report)))
+    }
+
+    func receive(_ report: LogReport, fromPeer at: Int) {
+        self.roster.peers[at].logReport = report
+        guard self.rollback != nil else {
+            // Only after what this node remembers of others' runs, which may show that another disk went back too.
+            if report.isRolledBack, self.roster.peers[at].owesVersion == nil { self.sendLogReport(to: at) }
+            return
+        }
+        self.roster.noteMembers(report.members, at: report.membersIndex)
+        if report.state == .acceptsLoss { self.rollback!.isLossAccepted = true }
+        for member in report.restoration?.absent ?? [] where member != self.configuration.me { self.retire(member) }
+        self.superviseRollback()
+    }
+
+    // MARK: Deciding
+
+    /// The report of the node that is to be this voter, whichever disk it has now.
+    private func reportingPeer(for voter: MemberID) -> Peer? {
+        self.roster.peers.first {
+            $0.member.node == voter.node && $0.isConnected && !$0.isSuspected && $0.logReport != nil
+        }
+    }
+
+    /// Nil where the voter's disk is gone, has gone back, or has not reported.
+    private func intactState(of voter: MemberID) -> LogReport.State? {
+        guard let peer = self.reportingPeer(for: voter), peer.member == voter, let report = peer.logReport,
+            self.runMemory.runs.knows(voter, as: peer.history), !report.isRolledBack, report.restoration == nil
+        else { return nil }
+        return report.state
+    }
+
+    private var absentVoters: [MemberID] {
+        let voters = self.table.systemMembers.voters + self.table.systemMembers.outgoing
+        return Set(voters).sorted().filter {
+            $0.node != self.configuration.me.node && self.reportingPeer(for: $0) == nil
+                && !self.runMemory.runs.isRetired($0)
+        }
+    }
+
+    /// Whether the voter is here with its own disk, of whatever moment.
+    private func hasOwnDisk(_ voter: MemberID) -> Bool {
+        voter == self.configuration.me
+            || self.reportingPeer(for: voter).map { $0.member == voter && ($0.logReport!.isRolledBack || !$0.isStale) }
+                ?? false
+    }
+
+    func superviseRollback() {
+        guard let rollback = self.rollback, !self.identity.isLost else { return }
+        let (me, voters) = (self.configuration.me, self.table.systemMembers)
+        if rollback.askedAt.map({ self.now - $0 >= Self.reportInterval }) ?? true {
+            self.rollback!.askedAt = self.now
+            for at in self.roster.peers.indices where self.roster.peers[at].owesVersion == nil {
+                self.sendLogReport(to: at)
+            }
+        }
+        let cannotAsk = self.roster.peers.contains { $0.isConnected && $0.version < Feature.recovery.version }
+        if cannotAsk || Quorum.decides(voters, { self.intactState(of: $0) == .sound }) {
+            return self.loseDisk(seenBy: rollback.seenBy, self.runMemory.runs)
+        }
+        let absent = self.absentVoters
+        // Nodes that are only starting will be a sound majority in a moment.
+        guard absent.isEmpty || rollback.isLossAccepted, voters.voters.contains(me),
+            !Quorum.decides(voters, { self.intactState(of: $0) != nil }), Quorum.decides(voters, self.hasOwnDisk)
+        else { return self.sayThatItWaits() }
+
+        let reports = voters.voters.filter { $0 != me && self.hasOwnDisk($0) }.map {
+            ($0, self.reportingPeer(for: $0)!)
+        }
+        let restored = reports.filter { self.intactState(of: $0.0) == nil }.map(\.0)
+        let restoration = Restoration(
+            logs: self.diskLogs + reports.flatMap(\.1.logReport!.logs), restored: (restored + [me]).sorted(),
+            absent: absent)
+        self.identity.lose()
+        self.effects.events.append(
+            .diskRestored(restoration, after: self.runMemory.runs.latestRun(of: me.node) + Self.runMargin))
+    }
+
+    private func sayThatItWaits() {
+        guard !self.rollback!.hasSaidThatItWaits, self.now - self.turn.startedAt >= .seconds(3) else { return }
+        self.rollback!.hasSaidThatItWaits = true
+        self.effects.events.append(.rollbackWaits)
+    }
+
+    // MARK: The operator
+
+    /// Nil unless this node waits because its disk went back.
+    package var rollbackStatus: RollbackStatus? {
+        guard self.rollback != nil else { return nil }
+        return RollbackStatus(
+            absent: self.absentVoters.map(\.node),
+            mayContinue: Quorum.decides(self.table.systemMembers, self.hasOwnDisk))
+    }
+
+    /// Continues without the absent voters, and without whatever only they have.
+    package func acceptLoss() {
+        guard self.rollback != nil else { return }
+        (self.rollback!.isLossAccepted, self.rollback!.askedAt) = (true, nil)
+    }
+}
+
+extension Group {
+    /// Where its log would end after a power cut.
+    var durableEnd: LogPosition {
+        let index = self.replica.persistedIndex
+        return self.replica.term(at: index).map { LogPosition(term: $0, index: index) }
+            ?? LogPosition(term: self.replica.lastTerm, index: self.replica.lastIndex)
+    }
+}

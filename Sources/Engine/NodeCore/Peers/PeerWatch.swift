@@ -1,0 +1,434 @@
+package import Formats
+package import Replication
+
+/// Peers: their messages, their connections, and whether they live.
+package final class PeerWatch: CorePart {
+    private static let patienceForStrangers = Nanoseconds.seconds(1)
+
+    private let book: IncidentBook
+    private let decisions: Decisions
+    private let proof: DiskProof
+    private let disks: DiskWatch
+    private let bulk: BulkTraffic
+    private let reporter: IncidentReporter
+    private(set) var detector: FailureDetector
+    private var answersJudgedAt: Instant
+
+    init(
+        _ table: GroupTable, book: IncidentBook, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
+        bulk: BulkTraffic, reporter: IncidentReporter, detector: FailureDetector
+    ) {
+        (self.book, self.decisions, self.proof, self.disks) = (book, decisions, proof, disks)
+        (self.bulk, self.reporter) = (bulk, reporter)
+        self.detector = detector
+        self.answersJudgedAt = table.now
+        super.init(table)
+    }
+
+    // MARK: Connections
+
+    /// Before any connection: who is behind the numbers, by this node's own log and not by the cluster's seed.
+    func meet(_ membership: Membership) {
+        for at in self.roster.peers.indices {
+            let node = self.roster.peers[at].member.node
+            if let member = membership.voters.first(where: { $0.node == node }) {
+                self.roster.peers[at].member = member
+            }
+        }
+    }
+
+    /// Returns whether it is the process that was connected before.
+    func noteConnection(of member: MemberID, at: Int, history: RunHistory, version: UInt16) -> Bool {
+        let run = history.last.run
+        let before = self.roster.peers[at].run
+        let isSame = member == self.roster.peers[at].member && history.last == self.roster.peers[at].history.last
+        if before != 0, !isSame, !self.roster.peers[at].isSuspected {
+            self.suspect(member.node, run: before, .restarted)
+        }
+        if !isSame {
+            self.roster.peers[at].goodBefore = self.roster.peers[at].lastGood
+            self.detector.begin(member.node, at: self.now)
+            self.roster.peers[at].isSilent = false
+            self.roster.peers[at].waitedForUs = 0
+            self.roster.peers[at].link = LinkWatch()
+            self.roster.peers[at].rivalSeenAt = nil
+        }
+        if member != self.roster.peers[at].member {
+            self.roster.peers[at].member = member
+            self.roster.peers[at].hasNoted = false
+        }
+        self.roster.peers[at].run = run
+        self.roster.peers[at].version = version
+        self.roster.peers[at].isConnected = true
+        self.roster.peers[at].connectedAt = self.now
+        self.roster.peers[at].awaited.connected(isSame: isSame, now: self.now)
+        self.roster.peers[at].isRefused = false
+        self.roster.peers[at].refusedUsAt = nil
+        self.roster.peers[at].lastGood = self.now
+        return isSame
+    }
+
+    /// Exchanges suspicions with a peer that has connected.
+    func greet(_ at: Int, isSame: Bool) {
+        let (member, run) = (self.roster.peers[at].member, self.roster.peers[at].run)
+        if self.roster.peers[at].isMissed {
+            self.roster.peers[at].isMissed = false
+            self.roster.tellSuspicion(of: member.node, run: run, isLost: false)
+        }
+        self.roster.peers[at].holdsForLost.removeAll()
+        self.roster.tellSuspicions(to: member.node)
+        if !isSame || self.roster.peers[at].logReport?.restoration != nil { self.roster.peers[at].isIntroduced = false }
+        self.roster.peers[at].logReport = nil
+        if self.proof.restoration != nil { self.proof.sendLogReport(to: at) }
+        self.decisions.requestReview()
+        self.reconsiderSuspicions()
+    }
+
+    /// The connection ended, and nobody listens where the peer did.
+    package func peerRefused(_ node: NodeID) {
+        guard let at = self.roster.place(ofPeer: node), !self.roster.peers[at].isRefused,
+            self.roster.peers[at].run != 0
+        else { return }
+        let wasSuspected = self.roster.peers[at].isSuspected
+        self.roster.peers[at].isRefused = true
+        self.roster.peers[at].refusedAt = self.now
+        if !wasSuspected { self.suspect(node, run: self.roster.peers[at].run, .refused) }
+    }
+
+    // MARK: Heartbeats
+
+    /// The last beat of a process under a peer's number. The same one may be told again.
+    ///
+    /// - Parameter isDatagram: not so where it came over the data connection, as the answer to a question.
+    package func heard(_ node: NodeID, _ beat: Beat, at instant: Instant, isDatagram: Bool = true) {
+        guard let at = self.roster.place(ofPeer: node) else { return }
+        self.roster.peers[at].told.removeAll { $0.run == beat.run }
+        // What the core knew when it last turned: of a process that has ended since, a core that stands says for ever that it
+        // answers.
+        let turnedAt = Instant(nanoseconds: instant.nanoseconds - min(beat.coreAge, instant.nanoseconds))
+        self.roster.peers[at].told.append((beat.run, turnedAt, beat.answering))
+        if self.roster.peers[at].told.count > 2 { self.roster.peers[at].told.removeFirst() }
+        // Another process than the one that is known says nothing of that one's life.
+        guard self.roster.peers[at].run == 0 || self.roster.peers[at].history.last == beat.run else { return }
+        self.roster.peers[at].clock = PeerClock(
+            wall: WallTime(nanoseconds: beat.wall.nanoseconds &+ beat.coreAge), at: instant)
+        self.roster.peers[at].lastGood = max(self.roster.peers[at].lastGood, instant)
+        self.roster.peers[at].lastBeat = max(self.roster.peers[at].lastBeat, instant)
+        if isDatagram { self.roster.peers[at].lastDatagram = max(self.roster.peers[at].lastDatagram, instant) }
+        // No longer than this process has been there: it may tell for how long it waited for the one before.
+        self.roster.peers[at].waitedForUs = min(beat.waited, instant - min(self.turn.startedAt, instant))
+        // A core that stands, in a long turn or as its machine is busy, is no core that does not hear us.
+        if beat.coreAge > .milliseconds(50) { self.roster.peers[at].awaited.takeOff(beat.coreAge, now: self.now) }
+        self.roster.peers[at].link.note(coreAge: beat.coreAge, now: self.now)
+        // Nor is a disk slow whose process stood still with it.
+        let syncAge = beat.syncAge - min(beat.syncAge, beat.coreAge)
+        self.roster.peers[at].syncTime.observe(age: syncAge, now: self.now)
+        self.detector.heard(node, at: instant, coreAge: beat.coreAge, syncAge: syncAge, isDatagram: isDatagram)
+    }
+
+    /// Judges silence. The shell calls this only after it has handed over all that the heartbeat thread recorded.
+    package func judgeSilence() {
+        for (node, isSuspected) in self.detector.check(now: self.now, patience: self.configuration.failoverAfter) {
+            guard let at = self.roster.place(ofPeer: node), self.roster.peers[at].run != 0 else {
+                continue
+            }
+            let wasSuspected = self.roster.peers[at].isSuspected
+            self.roster.peers[at].isSilent = isSuspected
+            if isSuspected, !wasSuspected { self.suspect(node, run: self.roster.peers[at].run, .silent) }
+        }
+        self.missStrangers()
+        // Again, while it lasts: a late message of the leader, or one from a leader whose disk hangs, ends the suspicion.
+        for peer in self.roster.peers where peer.isSuspected {
+            for group in self.table.groups where group.replica.leader?.node == peer.member.node {
+                group.isDue = true
+                self.suspect(peer.member.node, run: peer.run, in: group)
+            }
+        }
+        self.reconsiderSuspicions()
+    }
+
+    // MARK: Suspicion
+
+    /// The group notes it, or the suspicion would never be taken back.
+    private func suspect(_ node: NodeID, run: Run, in group: Group) {
+        if !group.suspected.contains(where: { $0.node == node }) {
+            group.suspected.append((node, run, group.replica.term))
+        }
+        group.replica.suspect(node, now: self.now, into: &group.effects)
+    }
+
+    private func suspect(_ node: NodeID, run: Run, _ cause: SuspicionCause) {
+        self.effects.events.append(.suspected(node, cause))
+        for group in self.table.wakeAll() { self.suspect(node, run: run, in: group) }
+        self.book.noteSuspicion(of: node, run: run, cause)
+        self.roster.tellSuspicion(of: node, run: run, isLost: true)
+        self.decisions.requestReview()
+    }
+
+    /// Takes suspicions back where the peer is there again.
+    ///
+    /// 1. A leads in its run 4, is killed and back within milliseconds as run 5.
+    /// 2. Its heartbeats are there, so nothing is silent; but run 5 leads nothing, and a follower that trusted its
+    ///    leader again would deny everyone's vote.
+    /// 3. So a leader that came back in a later run stays suspected in its group until another leads, or it does again.
+    private func reconsiderSuspicions() {
+        for peer in self.roster.peers where !peer.isSuspected {
+            var wasTakenBack = false
+            for group in self.table.groups {
+                guard let at = group.suspected.firstIndex(where: { $0.node == peer.member.node }) else { continue }
+                let suspicion = group.suspected[at]
+                if peer.run != suspicion.run, group.replica.leader?.node == peer.member.node,
+                    group.replica.term == suspicion.term
+                {
+                    continue
+                }
+                group.isDue = true
+                group.suspected.remove(at: at)
+                group.replica.trust(peer.member.node, now: self.now, into: &group.effects)
+                wasTakenBack = true
+            }
+            if wasTakenBack {
+                self.effects.events.append(.trusted(peer.member.node))
+                self.roster.tellSuspicion(of: peer.member.node, run: peer.run, isLost: peer.isUnreachable)
+            }
+        }
+    }
+
+    /// Who has not come since this node began is held for lost, in whatever run:
+    ///
+    /// 1. The primary A dies, and B with it. C suspects both, and has no majority.
+    /// 2. B is started again, and C leads the system group. B has never met A: were it silent, C would stay alone with its suspicion.
+    private func missStrangers() {
+        guard self.now - self.turn.startedAt >= Self.patienceForStrangers else { return }
+        for at in self.roster.peers.indices where self.roster.peers[at].run == 0 && !self.roster.peers[at].isMissed {
+            self.roster.peers[at].isMissed = true
+            self.roster.tellSuspicion(of: self.roster.peers[at].member.node, run: .max, isLost: true)
+        }
+    }
+
+    func receiveSuspicion(of node: NodeID, run: Run, isLost: Bool, from at: Int) {
+        self.roster.peers[at].holdsForLost.removeAll { $0.node == node }
+        if isLost {
+            self.roster.peers[at].holdsForLost.append((node, run))
+            if let accused = self.roster.place(ofPeer: node), self.roster.peers[accused].run == run {
+                self.roster.peers[accused].awaited.probe(now: self.now)
+            }
+        }
+        self.decisions.requestReview()
+    }
+}
+
+/// A leader is who does a leader's work. One whose peers do not answer gives up; and one that waits for a peer in vain, as its
+/// heartbeats say, or that a peer waits for, is no leader to that peer, which asks the others for their votes.
+///
+/// 1. What comes to leader A is lost; what it sends arrives.
+/// 2. A's heartbeats say that it lives. No write is ever committed.
+/// 3. B and C hold A for well, and deny each other.
+extension PeerWatch {
+    /// Without a datagram for so long a connected peer is asked on the data connection, and again as often.
+    private static let askWhenSilent = Nanoseconds.milliseconds(75)
+
+    /// At each tick, after heartbeats were handed over.
+    func superviseAnswers() {
+        let expected = Nanoseconds.milliseconds(30)
+        let late = self.now - self.answersJudgedAt
+        self.answersJudgedAt = self.now
+        for at in self.roster.peers.indices {
+            if late > expected { self.roster.peers[at].awaited.takeOff(late - expected, now: self.now) }
+            self.roster.peers[at].link.note(coreAge: late, now: self.now)
+            if self.roster.peers[at].isConnected {
+                let lastSign = max(self.roster.peers[at].lastBeat, self.roster.peers[at].connectedAt)
+                let isSilent = self.now - lastSign >= Self.askWhenSilent
+                if let number = self.roster.peers[at].awaited.nextQuestion(now: self.now, isSilent: isSilent) {
+                    self.effects.messages.append((self.roster.peers[at].member.node, .question(number)))
+                }
+            }
+            self.considerDoubt(at)
+            self.considerDatagrams(at)
+        }
+        let longest = self.roster.peers.lazy.filter { $0.isConnected && !$0.isSuspected }.map(
+            \.awaited.roundTrip.estimate
+        )
+        .max()
+        self.roster.roundTrip = min(longest ?? 0, self.configuration.maxRoundTrip)
+    }
+
+    /// Much has moved on the connection to a peer, one way or the other, for so long. Its answer comes behind that:
+    ///
+    /// 1. Leader A sends an entry of 13 MB over 100 Mbit/s. B has it after a second.
+    /// 2. A's question stands behind it, and after 0.3 s A holds B for mute, and gives up leading.
+    package func isBusy(_ node: NodeID, for time: Nanoseconds) {
+        guard let at = self.roster.peers.firstIndex(where: { $0.member.node == node }) else { return }
+        self.roster.peers[at].awaited.wasBusy(for: time, now: self.now)
+    }
+
+    private func considerDoubt(_ at: Int) {
+        let awaited = self.roster.peers[at].awaited
+        let least = self.configuration.failoverAfter
+        let patience = max(least, awaited.patience(now: self.now))
+        let isMute =
+            self.roster.peers[at].run != 0 && awaited.isOverdue(now: self.now) && awaited.waited(now: self.now) >= least
+        // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
+        let isDeaf = min(self.roster.peers[at].waitedForUs, self.now - self.roster.presence.awakeSince) >= patience
+        if isMute, !self.roster.peers[at].isSuspected { self.roster.peers[at].stalledAt = self.now }
+        guard isMute != self.roster.peers[at].isMute || isDeaf != self.roster.peers[at].isDeaf else { return }
+        self.roster.peers[at].isMute = isMute
+        self.roster.peers[at].isDeaf = isDeaf
+        self.reporter.noteMissingAnswers(of: at)
+        let node = self.roster.peers[at].member.node
+        for group in self.table.wakeAll() {
+            group.replica.doubt(node, isMute: isMute, isDeaf: isDeaf, now: self.now, into: &group.effects)
+        }
+        self.roster.tellSuspicion(of: node, run: self.roster.peers[at].run, isLost: self.roster.peers[at].isUnreachable)
+        self.decisions.requestReview()
+        self.effects.wantsTurn = true
+    }
+
+    /// Says once that heartbeats come over the data connection alone, and once that they come as they should.
+    private func considerDatagrams(_ at: Int) {
+        let lastSign = max(self.roster.peers[at].lastDatagram, self.roster.peers[at].connectedAt)
+        let areLost =
+            self.roster.peers[at].isConnected && !self.roster.peers[at].isSuspected
+            && self.now - lastSign >= .seconds(3)
+        guard areLost != self.roster.peers[at].hasLostDatagrams else { return }
+        // Of one that is gone nothing comes in either way.
+        guard areLost || self.now - self.roster.peers[at].lastDatagram < .seconds(1) else { return }
+        self.roster.peers[at].hasLostDatagrams = areLost
+        self.effects.events.append(.datagramsLost(self.roster.peers[at].member.node, areLost))
+    }
+
+    /// Notes what is sent, as far as a living core answers it soon.
+    func awaitAnswers() {
+        for (node, message) in self.effects.messages where Self.wantsAnswer(message) {
+            guard let at = self.roster.place(ofPeer: node), self.roster.peers[at].run != 0 else { continue }
+            self.roster.peers[at].awaited.sent(now: self.now)
+        }
+    }
+
+    private static func wantsAnswer(_ message: PeerMessage) -> Bool {
+        switch message {
+        case .forward, .snapshot: return true
+        case .replica(let message):
+            switch message.body {
+            case .append, .readIndex, .preVote, .vote: return true
+            case .lease(let step, _): return step == .request
+            case .preVoteReply, .voteReply, .appendReply, .timeoutNow, .readIndexReply, .entriesWanted, .entries:
+                return false
+            }
+        case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
+            .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
+            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report:
+            return false
+        }
+    }
+
+    /// A message came: does it answer something?
+    func noteAnswer(_ message: PeerMessage, from at: Int) {
+        switch message {
+        case .replica(let message):
+            switch message.body {
+            case .appendReply(let reply):
+                if case .readiness = reply.outcome { return }
+                self.roster.peers[at].awaited.answered(now: self.now)
+            case .readIndexReply, .preVoteReply, .voteReply: self.roster.peers[at].awaited.answered(now: self.now)
+            case .lease(let step, _): if step == .grant { self.roster.peers[at].awaited.answered(now: self.now) }
+            case .preVote, .vote, .append, .timeoutNow, .readIndex, .entriesWanted, .entries: break
+            }
+        case .forwarded, .snapshotReply: self.roster.peers[at].awaited.answered(now: self.now)
+        case .answer(let number, let beat):
+            if !self.bulk.takeAnswer(number, from: self.roster.peers[at]) {
+                self.roster.peers[at].awaited.answered(number, now: self.now)
+            }
+            self.heard(self.roster.peers[at].member.node, beat, at: self.now, isDatagram: false)
+        case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
+            .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
+            .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report:
+            break
+        }
+    }
+}
+
+/// A node's number is one process's at a time. The first keeps it for as long as it answers:
+///
+/// 1. Node 3 runs. A second process is started from a copy of its disk, or from the cluster's seed on an empty one.
+/// 2. The second reaches node 2 just while node 3's connection there is made anew.
+/// 3. Node 2 notes the second one's run, and tells the others. Node 3, which is well, hears that its disk is an old copy, and
+///    puts it aside.
+///
+/// So at step 2 node 2 asks not itself alone. Each heartbeat says which processes answer its sender, and a newcomer waits
+/// while anyone who is heard says that another process has its number: it is refused in the handshake, and nothing of it is
+/// noted. Where the first one is gone, frozen or cut off from all, the newcomer is let in.
+extension PeerWatch {
+    /// Whether a process may take part under its number. One that was at work, and is refused for a process that its own disk had
+    /// before it, is not told that it was replaced:
+    ///
+    /// 1. Node 1 is started again, noted by node 2, and then out of touch for a second.
+    /// 2. Node 3 stood still meanwhile, and says in its heartbeats that the process answers that node 1 was before.
+    /// 3. Both refuse node 1, which would end.
+    package func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {
+        let run = history.last
+        guard let at = self.roster.peers.firstIndex(where: { $0.member.node == member.node }) else { return .free }
+        if self.roster.peers[at].run != 0, self.roster.peers[at].history.last == run { return .free }
+        var rivals = self.vouchedFor(member.node).filter { $0 != run.token }
+        if self.roster.peers[at].isThere(now: self.now) { rivals.append(self.roster.peers[at].history.last.token) }
+        if !rivals.isEmpty {
+            let isNoted = self.proof.runMemory.runs[member]?.marks.contains(run) ?? false
+            if isNoted, rivals.allSatisfy(history.marks.map(\.token).contains) { return .unclear }
+            self.roster.peers[at].rivalSeenAt = self.now
+            return .taken
+        }
+        // One that nothing is known of could be a second one; those who know are heard within a few beats.
+        return self.proof.runMemory.runs[member]?.marks == [run] || self.hasHeardAround(member.node) ? .free : .unclear
+    }
+
+    /// Tokens of the processes under a number of which others say that they answer.
+    private func vouchedFor(_ node: NodeID) -> [UInt64] {
+        self.roster.peers.filter { $0.member.node != node && ($0.run == 0 || $0.isThere(now: self.now)) }
+            .flatMap(\.told).filter { self.now - $0.at < Self.freshness }
+            .flatMap(\.answering).filter { $0.node == node }.map(\.token)
+    }
+
+    /// What a beat says of others counts for so long.
+    private static let freshness = Nanoseconds.milliseconds(300)
+
+    private func hasHeardAround(_ node: NodeID) -> Bool {
+        self.now - self.turn.startedAt >= Self.freshness
+            || self.roster.peers.allSatisfy { $0.member.node == node || !$0.told.isEmpty }
+    }
+
+    /// What this node tells a peer in its heartbeats.
+    package func beat(to node: NodeID) -> Beat {
+        var beat = Beat(run: self.configuration.history.last, syncAge: self.disks.ownSyncAge)
+        beat.wall = self.wall
+        for peer in self.roster.peers {
+            if peer.member.node == node {
+                beat.waited = peer.awaited.waited(now: self.now)
+                beat.sawRival = peer.rivalSeenAt.map { self.now - $0 < .seconds(3) } ?? false
+            } else if peer.isThere(now: self.now) {
+                beat.answering.append(Beat.Process(node: peer.member.node, token: peer.history.last.token))
+            }
+        }
+        return beat
+    }
+
+    /// A peer refuses this process, as another one has its number. A newcomer waits. One that was at work was frozen or cut off,
+    /// and replaced meanwhile, when a majority says so. Else it is the peers who hold an earlier process of this disk for there:
+    ///
+    /// 1. Node 1 stands still. Node 3 is started again, and is at work with node 2.
+    /// 2. Node 1 wakes, and says in its heartbeats that the process answers that node 3 was before.
+    /// 3. Node 2 is started again, and hears that. Both refuse node 3.
+    package func numberTaken(by node: NodeID) {
+        guard let at = self.roster.peers.firstIndex(where: { $0.member.node == node }) else { return }
+        self.roster.peers[at].refusedUsAt = self.now
+        let count = self.roster.peers.count(where: { peer in
+            peer.refusedUsAt.map { self.now - $0 < Self.memory } ?? false
+        })
+        if self.proof.identity.isProven, self.roster.presence.wasAway(now: self.now),
+            count * 2 > self.roster.peers.count + 1 || count == self.roster.peers.count
+        {
+            self.proof.end(.superseded)
+        }
+    }
+
+    private static let memory = Nanoseconds.seconds(3)
+}

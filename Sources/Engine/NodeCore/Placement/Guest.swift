@@ -1,0 +1,44 @@
+import Catalog
+import DequeModule
+import Formats
+import Replication
+
+/// A space as a node serves it that keeps no copy, or whose copy does not count yet: an origin without a state.
+final class Guest: Entrance {
+    var placement: SpacePlacement
+    /// The latest term that anybody has said it leads, and who did.
+    var term: Term = 0
+    var lastHost: NodeID?
+    /// The same while it is visited, or is about to be.
+    var host: NodeID?
+    /// With `host`. Requests go there (`servedBy`) once its first report has come.
+    var channel: VisitChannel?
+    /// Of the last leader that has served.
+    var servedTerm: Term = 0
+    /// Up to here all that concerns this node has been heard.
+    var heard = LogPosition()
+    var size: StateSize?
+    /// The catalog has the space placed from this entry on, if not earlier.
+    var catalogIndex: LogIndex = 0
+    /// When it last asked who leads, or whether anything is missing.
+    var askedAt: Instant?
+    /// What this node's clients wait for, and what the host knows of it.
+    var watched: Set<[UInt8]> = []
+    var toldWatched: Set<[UInt8]>?
+    let standIn: (any HostedState)?
+
+    init(id: GroupID, placement: SpacePlacement, machine: any StateMachine, origin: OriginStream) {
+        self.placement = placement
+        self.standIn = machine as? any HostedState
+        super.init(id: id, machine: machine, origin: origin)
+    }
+
+    /// Somebody here waits for the host.
+    var isWaiting: Bool {
+        self.servedBy == nil || !self.origin.isEmpty || self.reads.count > 0 || !self.watched.isEmpty
+    }
+
+    var bookmark: Bookmark {
+        Bookmark(node: self.origin.node, run: self.origin.run, next: self.origin.firstUnapplied, heard: self.heard)
+    }
+}

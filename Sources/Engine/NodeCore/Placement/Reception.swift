@@ -1,0 +1,137 @@
+import DequeModule
+import Formats
+import PageStore
+import Replication
+
+/// What a copy of a placed space has for nodes without one.
+final class Host {
+    var backlog = Backlog()
+    /// While it takes guests: its term as leader, and the state that they are answered from.
+    var reception: (term: Term, stateVersion: UInt64)?
+    var visitors: [Visitor] = []
+    /// This node's own clients are a `Guest`'s so far.
+    var isBesideGuest = true
+    /// Of this node's stream into the system group: the last word about the placement.
+    var lastWord: UInt64 = 0
+}
+
+/// A guest, as its host knows it.
+final class Visitor {
+    var channel: VisitChannel
+    var bookmark: Bookmark
+    /// Of the last report that was sent.
+    var told: (run: Run, end: LogPosition, summaryVersion: UInt64, at: Instant)?
+    let state: (any HostedState)?
+    var watched: Set<[UInt8]> = []
+    /// It gets what is on its way, and nothing more: it has to come again.
+    var isDismissed = false
+
+    init(number: UInt64, _ bookmark: Bookmark, state: (any HostedState)?) {
+        self.channel = VisitChannel(number: number)
+        self.bookmark = bookmark
+        self.state = state
+    }
+
+    /// It takes less than there is for it.
+    var isBehind: Bool { self.channel.unsentBytes > 16 << 20 }
+}
+
+/// The leader of a placed space answers nodes that keep no copy (`GuestKeeper`). Their commands come as everybody's do; it tells
+/// each what it would have learnt by applying the log, and carries out their reads among its own.
+final class Reception: CorePart {
+    /// How old a guest's figures of the space may be where nothing concerns it.
+    private static let reportInterval = Nanoseconds.milliseconds(100)
+
+    /// At the end of a group's part in a turn.
+    func attendVisitors(of group: Group, _ host: Host) {
+        let applied = group.appliedPosition
+        // From the first entry of its own term on its state has all that anybody was ever told.
+        let isOpen = group.isLeader && group.hasState && !host.isBesideGuest && applied.term == group.replica.term
+        if let reception = host.reception, !isOpen || reception != (applied.term, group.stateVersion) {
+            host.reception = nil
+            for visitor in host.visitors { self.endVisit(of: visitor, to: group) }
+        }
+        if isOpen, host.reception == nil {
+            host.reception = (applied.term, group.stateVersion)
+            for peer in self.roster.peers where peer.isConnected {
+                self.roster.send(.leads(applied.term), of: group.id, to: peer.member.node)
+            }
+        }
+        for visitor in host.visitors {
+            if !group.isMidEntry { self.report(to: visitor, of: group, host) }
+            while let message = visitor.channel.nextMessage() {
+                self.roster.send(message, of: group.id, to: visitor.bookmark.node)
+            }
+            if visitor.isDismissed, visitor.channel.unsentBytes == 0 { self.endVisit(of: visitor, to: group) }
+        }
+        if !group.isMidEntry { host.backlog.trim(now: self.now) }
+    }
+
+    private func report(to visitor: Visitor, of group: Group, _ host: Host) {
+        let end = group.appliedPosition
+        guard end != visitor.told?.end, end >= visitor.bookmark.heard, !visitor.isBehind, !visitor.isDismissed else {
+            return
+        }
+        var report = host.backlog.report(
+            since: &visitor.bookmark, to: end, group.sessions, isWatching: !visitor.watched.isEmpty)
+        let summaryVersion = visitor.state?.summaryVersion ?? 0
+        if let told = visitor.told, told.run == report.stream.run, told.summaryVersion == summaryVersion,
+            report.stream.replies.isEmpty,
+            report.notices.isEmpty, !report.hasSkipped, self.now - told.at < Self.reportInterval
+        {
+            return
+        }
+        report.summary = visitor.state?.summary ?? []
+        report.size = StateSize(keys: visitor.state?.count ?? 0, bytes: group.paged?.size ?? group.machine.usedMemory)
+        visitor.told = (report.stream.run, end, summaryVersion, self.now)
+        visitor.channel.send(.report(report))
+    }
+
+    func beginVisit(_ number: UInt64, in term: Term, from bookmark: Bookmark, to id: GroupID) {
+        guard let group = self.table.wake(id), let host = group.host, host.reception?.term == term else {
+            return self.roster.send(.end(number: number), of: id, to: bookmark.node)
+        }
+        if let before = group.visitor(from: bookmark.node) { self.endVisit(of: before, to: group) }
+        host.visitors.append(Visitor(number: number, bookmark, state: group.machine as? any HostedState))
+    }
+
+    func endVisit(of visitor: Visitor, to group: Group) {
+        for subject in visitor.watched { visitor.state?.watch(subject, isWatched: false) }
+        visitor.isDismissed = true
+        group.host?.visitors.removeAll { $0 === visitor }
+        self.roster.send(.end(number: visitor.channel.number), of: group.id, to: visitor.bookmark.node)
+    }
+
+    func receive(_ frame: VisitFrame, from visitor: Visitor, of group: Group) {
+        switch frame {
+        case .reads(let ticket, let queries):
+            group.reads.append(queries, for: visitor, ticket: ticket, now: self.now)
+        case .watch(let begun, let ended):
+            for subject in begun where visitor.watched.insert(subject).inserted {
+                visitor.state?.watch(subject, isWatched: true)
+            }
+            for subject in ended where visitor.watched.remove(subject) != nil {
+                visitor.state?.watch(subject, isWatched: false)
+            }
+        case .answer, .report: break
+        }
+    }
+
+    /// A guest's read is done. Others' reads stand behind those of a guest that is behind: it asks the rest again when it has
+    /// taken these.
+    func answer(_ visitor: Visitor, ticket: UInt64, with reply: [UInt8]?, notices: inout [[UInt8]]) {
+        visitor.channel.send(.answer(ticket: ticket, notices: notices, reply: reply))
+        notices.removeAll(keepingCapacity: true)
+        if visitor.isBehind { visitor.isDismissed = true }
+    }
+}
+
+extension Group {
+    func visitor(from node: NodeID) -> Visitor? { self.host?.visitors.first { $0.bookmark.node == node } }
+
+    func position(of index: LogIndex) -> LogPosition {
+        LogPosition(term: self.replica.term(at: index) ?? 0, index: index)
+    }
+
+    var appliedPosition: LogPosition { self.position(of: self.appliedIndex) }
+}

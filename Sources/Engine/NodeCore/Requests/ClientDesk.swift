@@ -1,0 +1,337 @@
+import Catalog
+import DequeModule
+import Formats
+import Replication
+
+/// Requests of clients. Commands of one connection take effect in the order sent: a read waits until the connection's
+/// earlier writes are applied, a write until its earlier reads are answered; a run of either kind goes at full speed.
+/// So a read that has no answer may always be asked again. Reads between two writes go with the second
+/// (`NodeCore+AttachedReads.swift`).
+package final class ClientDesk: CorePart {
+    private let book: IncidentBook
+    private let proof: DiskProof
+    var admission: AdmissionQueue
+    private(set) var clients = ClientRequests()
+    private var waits = Waits()
+
+    init(_ table: GroupTable, book: IncidentBook, proof: DiskProof) {
+        (self.book, self.proof) = (book, proof)
+        self.admission = AdmissionQueue(maxBytes: table.configuration.maxQueuedBytes)
+        super.init(table)
+    }
+
+    /// Starts an admitted request, or holds it behind the client's earlier ones.
+    func accept(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance) {
+        let id = group.id
+        if self.clients.mayStart(kind, from: client, in: id), kind != .write || self.hasTurn(command.count, in: group) {
+            self.start(kind, command, from: client, in: group)
+        } else {
+            self.clients.hold(kind, command, from: client, for: id)
+            if kind == .write { self.release(client) }
+        }
+    }
+
+    /// The client is gone. What was admitted still takes effect; nobody wants the replies.
+    package func closed(_ client: ClientID) {
+        self.admission.remove(client)
+        guard let slot = self.clients.remove(client) else { return }
+        if slot.writes > 0 { self.table.entrance(slot.group)?.origin.forget(client) }
+        self.waits.cancel(client)
+    }
+
+    private func start(
+        _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance
+    ) {
+        self.clients.start(kind, from: client, in: group.id)
+        switch kind {
+        case .write:
+            group.origin.append(
+                command, for: client, replyBytes: group.machine.expectedReplyBytes(command), now: self.now)
+        case .read:
+            group.reads.append(command, for: client, now: self.now)
+        case .wait:
+            self.startWait(command, from: client)
+        }
+    }
+
+    /// Hands a reply over, and lets what waited for it go on.
+    /// - Parameter kind: nil: of a read that went with a write.
+    func deliver(
+        _ bytes: UnsafeRawBufferPointer, to client: ClientID, of kind: RequestKind?, index: LogIndex,
+        outcome: Reply.Outcome = .answered
+    ) {
+        guard client != 0, let hasHeld = self.clients.finish(kind, of: client, index: index) else { return }
+        self.reply(bytes, to: client, outcome)
+        if hasHeld { self.release(client) }
+    }
+
+    func reply(_ bytes: UnsafeRawBufferPointer, to client: ClientID, _ outcome: Reply.Outcome) {
+        let offset = self.effects.replyBytes.count
+        self.effects.replyBytes.append(contentsOf: bytes)
+        self.effects.replies.append(Reply(client: client, offset: offset, count: bytes.count, outcome: outcome))
+    }
+
+    private func release(_ client: ClientID) {
+        while let first = self.clients.firstHeld(of: client) {
+            let group = self.table.entrance(first.group)
+            var reads: [[UInt8]] = []
+            if !first.mayStart {
+                guard let group = group?.copy, first.kind == .read,
+                    let count = self.readsToAttach(of: client, in: group)
+                else {
+                    return
+                }
+                for _ in 0..<count { reads.append(self.clients.removeFirstHeld(of: client).command) }
+            } else if first.kind == .write, let group, !self.hasTurn(first.bytes, in: group) {
+                return self.awaitTurn(of: client, in: group)
+            }
+            let request = self.clients.removeFirstHeld(of: client)
+            guard let group else {
+                // Dropped meanwhile.
+                let outcome: Reply.Outcome = first.kind == .write ? .notWritten : .notRead
+                self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, outcome)
+                continue
+            }
+            request.command.withUnsafeBytes { self.start(request.kind, $0, from: client, in: group) }
+            if !reads.isEmpty { group.origin.attach(reads, for: client) }
+            self.effects.wantsTurn = true
+        }
+    }
+
+    /// It waited for too long, and has not left this node.
+    private func refuseFirstHeld(of client: ClientID) {
+        guard self.clients.firstHeld(of: client) != nil else { return }
+        _ = self.clients.removeFirstHeld(of: client)
+        self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, .notWritten)
+    }
+
+    /// Hands over what became of a request that the state machine did not answer.
+    func deliver(_ outcome: Reply.Outcome, to client: ClientID, of kind: RequestKind?) {
+        self.deliver(UnsafeRawBufferPointer(start: nil, count: 0), to: client, of: kind, index: 0, outcome: outcome)
+    }
+
+    private static let patienceForLeader = Nanoseconds.seconds(3)
+
+    /// The age of a request counts only time in which this node ran:
+    ///
+    /// 1. A laptop with the whole cluster and its clients on it sleeps for an hour.
+    /// 2. It wakes. What was under way is an hour old, and nothing has happened to it.
+    func takeOffPause() {
+        let pause = self.roster.presence.tick(
+            now: self.now, peers: self.roster.peers, isProven: self.proof.identity.isProven)
+        guard let late = pause else { return }
+        for group in self.table.groups as [Entrance] + self.table.guests {
+            group.origin.postpone(by: late)
+            for at in group.reads.batches.indices {
+                group.reads.batches[at].created = group.reads.batches[at].created + late
+            }
+            for at in group.largeWrites.indices { group.largeWrites[at].until = group.largeWrites[at].until + late }
+            if let since = group.unservedSince { group.unservedSince = since + late }
+        }
+    }
+
+    /// Answers what has been held for too long.
+    func expireRequests(of group: Entrance) {
+        self.noteWaiting(at: group)
+        var given: [(ClientID, Bool, reads: Int)] = []
+        // Where no leader was within reach for long, there is nothing to wait for.
+        let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
+        let limit = self.configuration.requestTimeout
+        group.origin.expire(
+            now: self.now, limit: limit, isLeaderLost: isLost, isOutOfReach: group.isOutOfReach,
+            voids: group.id != .system
+        ) { given.append(($0, $1, $2)) }
+        for (client, mayTakeEffect, reads) in given {
+            for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }
+            self.deliver(mayTakeEffect ? .unknown : .notWritten, to: client, of: .write)
+        }
+        self.expireTurns(of: group, isLeaderLost: isLost)
+        func isOld(_ batch: ReadQueue.Batch) -> Bool {
+            // With its index a read is as good as answered, when what stands before that is applied.
+            self.now - batch.created >= (batch.index != nil ? 4 * limit : isLost ? 0 : limit)
+        }
+        if group.isReadPaused, let batch = group.reads.batches.first, isOld(batch) {
+            group.machine.abandonRead()
+            group.isReadPaused = false
+        }
+        while let batch = group.reads.batches.first, isOld(batch) {
+            for item in batch.items[batch.next...] {
+                group.reads.answered(1)
+                self.deliver(.notRead, to: item.client, of: .read)
+            }
+            group.reads.removeFirst()
+        }
+        // What waits at this node, where it leads, is not lost.
+        if let served = group.servedBy, served.leader != self.configuration.me.node,
+            self.roster.isWithinReach(served.leader),
+            let question = group.origin.question(now: self.now, limit: .seconds(1))
+        {
+            self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: question))))
+        }
+        // A guest's visit loses nothing without ending.
+        for at in group.reads.batches.indices where group.copy != nil {
+            let batch = group.reads.batches[at]
+            if batch.ticket != 0, batch.index == nil, self.now - batch.asked > self.roster.patienceForAnswer {
+                group.reads.batches[at].ticket = 0
+            }
+        }
+    }
+
+    func give(_ notice: [UInt8], of group: GroupID, for client: ClientID) {
+        notice.withUnsafeBytes { self.reply($0, to: client, .notice(group)) }
+    }
+
+    /// The space is dropped: what was under way for its clients is answered.
+    func abandonRequests(at group: Entrance) {
+        group.origin.abandon { client, mayTakeEffect, reads in
+            for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }
+            self.deliver(mayTakeEffect ? .unknown : .notWritten, to: client, of: .write)
+        }
+        for waiting in group.largeWrites { self.release(waiting.client) }
+        while let batch = group.reads.batches.first {
+            for item in batch.items[batch.next...] { self.deliver(.notRead, to: item.client, of: .read) }
+            group.reads.removeFirst()
+        }
+        for wait in self.waits.all where wait.group == group.id {
+            self.deliver(.copies(wait.best), to: wait.client, of: .wait)
+        }
+        self.waits.removeAll(in: group.id)
+    }
+
+    /// Measures D. Called before requests are answered or given up, so that no request needs a timer of its own.
+    func noteWaiting(at entrance: Entrance) {
+        guard self.book.hasOpenIncidents, entrance.id != .system else { return }
+        let read = entrance.reads.batches.first { $0.guest == nil }?.created
+        let queued = self.admission.first(in: AdmissionQueue.Lane(group: entrance.id, kind: .write)).map {
+            Instant(nanoseconds: $0.deadline.nanoseconds - self.configuration.requestTimeout)
+        }
+        let since = min(entrance.origin.waitingSince ?? self.now, read ?? self.now, queued ?? self.now)
+        guard since < self.now else { return }
+        let isAppointed =
+            entrance.copy?.replica.strategy.isAppointed ?? (self.catalog.records.ofAppointed(entrance.id) != nil)
+        self.book.noteDelay(Impact.Waiting(group: entrance.id, since: since, dependsOnAll: isAppointed))
+    }
+
+    /// An answer would tell the reader that the pages which it has are current.
+    func refuseReads(ofPagesAt guest: Guest) {
+        while let batch = guest.reads.batches.first {
+            guest.reads.answered(batch.items.count - batch.next)
+            guest.reads.removeFirst()
+            for item in batch.items[batch.next...] { self.deliver(.notRead, to: item.client, of: .read) }
+        }
+    }
+
+    /// How many held reads of a client may go with the write behind them; nil: none now.
+    private func readsToAttach(of id: ClientID, in group: Group) -> Int? {
+        guard let client = self.clients[id], client.group == group.id, client.reads == 0, !client.isWaiting,
+            !group.isLeaving
+        else { return nil }
+        return client.held.readsBeforeWrite(in: group.id) { group.machine.isQuick($0) }
+    }
+
+    /// A snapshot took the place of the write behind them: the state that they were to see is gone, and a later one would show
+    /// the client its own later writes.
+    func refuseReads(before sequence: UInt64, in group: Entrance) {
+        guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
+        for _ in commands { self.deliver(.notRead, to: client, of: nil) }
+    }
+}
+
+/// Large writes of this node's clients take turns, so that a small one waits for a few megabytes, not for all of them:
+///
+/// 1. Four clients set a value of 13 MB each.
+/// 2. All four go into the stream and the log at once. What comes after them, be it of a few bytes, waits until 52 MB are on the
+///    disks of a majority.
+///
+/// Whose turn it is not waits at its client, with what that client sent behind it.
+extension ClientDesk {
+    /// Of large writes under way; one goes alone, whatever it has.
+    private static let maxLargeBytes = 4 << 20
+
+    /// Whether a write may go into the stream beside the large ones there.
+    private func hasTurn(_ bytes: Int, in group: Entrance) -> Bool {
+        guard bytes >= OriginStream.maxBlockBytes else { return true }
+        let others = group.origin.largeBytes
+        return others == 0 || others + bytes <= Self.maxLargeBytes
+    }
+
+    /// The client's first held request is a large write. It has as long as it would have had in the stream.
+    private func awaitTurn(of client: ClientID, in group: Entrance) {
+        guard !group.largeWrites.contains(where: { $0.client == client }) else { return }
+        let until = self.now + self.configuration.requestTimeout
+        let bytes = group.origin.outstandingBytes + self.clients.held.bytes
+        group.largeWrites.append((client, until + UInt64(bytes) * OriginStream.allowancePerByte))
+    }
+
+    /// After anything that may have ended one.
+    func giveTurns(in group: Entrance) {
+        while let first = group.largeWrites.first {
+            if let bytes = self.clients[first.client]?.held.firstBytes, !self.hasTurn(bytes, in: group) { return }
+            group.largeWrites.removeFirst()
+            self.release(first.client)
+        }
+    }
+
+    private func expireTurns(of group: Entrance, isLeaderLost: Bool) {
+        while let first = group.largeWrites.first, isLeaderLost || self.now >= first.until {
+            // Replies come in the order sent.
+            if let client = self.clients[first.client], client.writes > 0 || client.reads > 0 { return }
+            group.largeWrites.removeFirst()
+            self.refuseFirstHeld(of: first.client)
+            self.release(first.client)
+        }
+    }
+}
+
+extension ClientDesk {
+    private func startWait(_ request: UnsafeRawBufferPointer, from client: ClientID) {
+        var cursor = ByteCursor(request)
+        guard let replicas = cursor.u64(), let milliseconds = cursor.u64() else {
+            fatalError("a WAIT of \(request.count) bytes")
+        }
+        // A hundred years stand for no limit.
+        let limit = milliseconds == 0 ? .seconds(3_153_600_000) : min(milliseconds, 3_153_600_000_000) * 1_000_000
+        self.waits.add(
+            Wait(
+                client: client, group: self.clients[client]?.group ?? .default,
+                replicas: Int(truncatingIfNeeded: replicas), deadline: self.now + limit,
+                index: self.clients[client]?.lastWriteIndex ?? 0, ticket: 0, asked: Instant(nanoseconds: 0)))
+        self.effects.wantsTurn = true
+    }
+
+    /// Members of the group that hold an entry durably, as the leader knows. Somebody waits until there are more.
+    func countCopies(of index: LogIndex, in group: Group) -> Int {
+        if group.replica.hasten(nil, through: index) { self.effects.wantsTurn = true }
+        var count = 0
+        for member in group.replica.membership.voters where group.replica.matchIndex(of: member) >= index { count += 1 }
+        return count
+    }
+
+    func answerWait(_ ticket: UInt64, copies: Int) {
+        if self.waits.answer(ticket, copies: copies) { self.finishWaits() }
+    }
+
+    /// Looks again at who holds what; asks the leader at most every 2 ms.
+    func considerWaits() {
+        guard !self.waits.all.isEmpty else { return }
+        for at in self.waits.all.indices {
+            let wait = self.waits.all[at]
+            guard let group = self.table.entrance(wait.group) else { continue }
+            if let group = group.copy, group.isLeader {
+                self.waits.count(at, copies: self.countCopies(of: wait.index, in: group))
+            } else if let served = group.servedBy, self.now - wait.asked > .milliseconds(2) {
+                let ticket = self.waits.ask(at, now: self.now)
+                self.effects.messages.append(
+                    (served.leader, .copies(group: group.id, index: wait.index, ticket: ticket)))
+            }
+        }
+        self.finishWaits()
+    }
+
+    private func finishWaits() {
+        for at in self.waits.all.indices.reversed() {
+            guard let wait = self.waits.removeIfFinished(at, now: self.now) else { continue }
+            self.deliver(.copies(wait.best), to: wait.client, of: .wait)
+        }
+    }
+}

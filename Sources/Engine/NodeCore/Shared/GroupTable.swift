@@ -1,0 +1,345 @@
+package import Catalog
+import Formats
+package import Replication
+
+/// A state of the catalog, and a version of it.
+struct CatalogSeen: Equatable {
+    var state: UInt64 = 0
+    var changes: UInt64 = 0
+    var isCurrent = false
+}
+
+/// This node's replicas and guests, and what its copy of the catalog says about them.
+package final class GroupTable {
+    /// Longer than a fail-over takes, or the first connection after a start.
+    private static let strandedAfter = Nanoseconds.seconds(1)
+
+    let configuration: NodeConfiguration
+    let turn: Turn
+    let effects: NodeEffects
+    let roster: NodeRoster
+    /// Sorted by id.
+    private(set) var groups: [Group] = [] {
+        didSet { self.groupIDs = self.groups.map(\.id) }
+    }
+    /// Theirs, side by side: the search for one, at every message, touches none of the others.
+    private var groupIDs: [GroupID] = []
+    /// Spaces whose requests no copy here answers. Sorted by id.
+    var guests: [Guest] = []
+    let agenda = Agenda()
+    /// Those that had a part in this turn. A hundred others cost nothing.
+    var advanced: [Group] = []
+    /// Of the journal, as it was at the start: groups that the catalog has not shown yet, and those that are dropped.
+    var recovered: [GroupID: RecoveredGroup] = [:]
+    /// What `groups` and `guests` follow.
+    var followed = CatalogSeen()
+    package internal(set) var hasPlacedSpaces = false
+    /// Kept here, because a shard's state may be made anew while the catalog's is.
+    var slots: [GroupID: Range<Int>] = [:]
+    var archiveDemand = ArchiveDemand()
+    var catalogQuestion = CatalogQuestion.none
+
+    init(_ roster: NodeRoster, recovered: [GroupID: RecoveredGroup]) {
+        (self.configuration, self.turn, self.effects) = (roster.configuration, roster.turn, roster.effects)
+        (self.roster, self.recovered) = (roster, recovered)
+    }
+
+    var now: Instant { self.turn.now }
+    private var wall: WallTime { self.turn.wall }
+
+    /// Where disks are full no session opens: a read tells as much.
+    enum CatalogQuestion { case none, asked, answered }
+
+    /// To be looked at. Who gives it something to do takes it by `wake(.system)`.
+    var system: Group { self.groups[0] }
+
+    /// This node's copy of the catalog, as far as it is applied.
+    var catalog: CatalogMachine { self.system.machine as! CatalogMachine }
+
+    /// Finds a group, and schedules it for this turn. O(log groups).
+    func wake(_ id: GroupID) -> Group? {
+        let at = self.groupIDs.place(of: id) { $0 }
+        guard at < self.groupIDs.count, self.groupIDs[at] == id else { return nil }
+        let group = self.groups[at]
+        group.isDue = true
+        return group
+    }
+
+    /// All of them, where something concerns each.
+    func wakeAll() -> [Group] {
+        for group in self.groups { group.isDue = true }
+        return self.groups
+    }
+
+    /// The guest that something has come for: it has a part in this turn.
+    func guest(_ id: GroupID) -> Guest? {
+        let guest = self.guests[id]
+        guest?.isDue = true
+        return guest
+    }
+
+    /// Where this node's clients' requests for a group go.
+    func entrance(_ id: GroupID) -> Entrance? { self.guest(id) ?? self.wake(id) }
+
+    /// By the copy that answers here, else by the catalog.
+    func members(of id: GroupID) -> Membership {
+        self.guests[id]?.placement.members ?? self.groups[id]?.replica.membership ?? Membership(voters: [])
+    }
+
+    package func hasAgreed(on feature: Feature) -> Bool { self.catalog.version >= feature.version }
+
+    /// What a program has to know to take part.
+    package var agreedVersion: UInt16 { self.catalog.version }
+
+    /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
+    package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
+
+    /// The feature is agreed on, or will be in a moment.
+    package func supports(_ feature: Feature) -> Bool {
+        self.hasAgreed(on: feature) || self.commonVersion >= feature.version
+    }
+
+    /// That all programs know; 0 while one is away, as it may come back with the program that it had.
+    var commonVersion: UInt16 {
+        var version = self.configuration.version
+        for node in self.knownNodes where node != self.configuration.me.node {
+            guard let peer = self.roster.peers.first(where: { $0.member.node == node }), peer.isConnected else {
+                return 0
+            }
+            version = min(version, peer.version)
+        }
+        return version
+    }
+
+    /// Whoever has to follow the logs.
+    private var knownNodes: Set<NodeID> {
+        let system = self.wake(.system)!
+        return Set((system.replica.membership.all + self.catalog.register.nodes.map(\.member)).map(\.node))
+    }
+
+    /// False, and the node ends, where the version is a later program's.
+    func knows(_ version: UInt16) -> Bool {
+        if version <= self.configuration.version { return true }
+        self.effects.events.append(.programTooOld(agreed: version))
+        return false
+    }
+
+    /// Whether this node's copy of the catalog has all that this disk has ever acted on. No copy is opened or deleted by an older one:
+    ///
+    /// 1. Entry 120 of the system group lets go of node 4. Entry 150 makes it a holder again, and it votes.
+    /// 2. It starts again, from its catalog's snapshot at 100, and comes to entry 120 once more.
+    var isCatalogCurrent: Bool {
+        let system = self.system
+        return (system.origin.state == .open || self.catalogQuestion == .answered) && system.hasState
+            && system.appliedIndex >= system.noticedIndex
+    }
+
+    /// All spaces, as far as this node's copy of the catalog has them.
+    package var spaces: [Space] { self.catalog.spaces.spaces }
+
+    package func space(of group: GroupID) -> Space? { self.catalog.spaces[group] }
+
+    /// Its shards, or the space alone.
+    package func parts(of space: Space) -> [Space] { self.catalog.spaces.parts(of: space) }
+
+    /// The catalog says that a group is gone. That it lacks one says nothing.
+    package func hasDropped(_ group: GroupID) -> Bool { self.catalog.spaces.hasDropped(group) }
+
+    /// Who votes in the system group: all nodes of the cluster.
+    package var nodes: [MemberID] { self.wake(.system)!.replica.membership.voters }
+
+    package var layout: Layout { self.catalog.layout }
+
+    /// The voters by zone. Empty if none has a zone.
+    package var zones: [(name: String, nodes: [NodeID])] {
+        Zone.domains(of: self.nodes.map(\.node), by: self.layout.zone)
+    }
+
+    func emptyMachine(_ kind: SpaceKind?, _ id: GroupID) -> any StateMachine {
+        if let slots = self.slots[id], let shard = self.configuration.makeShard?(slots) { return shard }
+        return kind.map { self.configuration.makeMachine($0, id) }
+            ?? CatalogMachine(
+                hashKey: HashKey(self.configuration.cluster), strategy: self.configuration.strategy,
+                maxLag: self.configuration.maxLag, founders: self.configuration.founders)
+    }
+
+    func firstStream(into id: GroupID) -> OriginStream {
+        OriginStream(
+            node: self.configuration.me.node,
+            run: OriginStream.firstRun(of: self.configuration.run, mayBreak: id != .system))
+    }
+
+    /// Of an entrance that no client uses: no run has the number 0, so no entry concerns it.
+    var noStream: OriginStream { OriginStream(node: self.configuration.me.node, run: 0) }
+
+    /// By this node's own stream, so it takes effect once and in order.
+    func tellCatalog(_ command: CatalogCommand) {
+        command.encoded().withUnsafeBytes { self.system.origin.append($0, for: 0, now: self.now) }
+        self.system.isDue = true
+    }
+
+    /// Whether a space has no leader because nodes are away, while the cluster has its majority: nothing that this node could do
+    /// mends that.
+    func isStranded(_ group: Group) -> Bool {
+        guard group.replica.strategy.isAppointed || group.placement != nil, group.incoming?.machine == nil,
+            let since = group.unservedSince, self.now - since >= Self.strandedAfter
+        else { return false }
+        let voters = self.catalog.records.ofAppointed(group.id)?.counting ?? group.replica.membership.voters
+        return self.isCatalogCurrent && voters.contains { !self.roster.isUp($0.node) || self.roster.isAway($0) }
+    }
+
+    /// Whether a group that votes has its leader or a majority within reach. The others depend on the system group.
+    func canDecide(_ entrance: Entrance) -> Bool {
+        guard self.catalog.records.ofAppointed(entrance.id) == nil else { return false }
+        return self.roster.peers.contains { $0.member.node == entrance.servedBy?.leader && !$0.isUnreachable }
+            || Quorum.decides(self.members(of: entrance.id), self.roster.reaches)
+    }
+
+    /// Whether its copy is not to count.
+    func isKeptOut(_ member: MemberID, of id: GroupID) -> Bool {
+        let wishes: any Roster = self.groups[id]?.placement ?? self.guests[id]?.placement ?? self.roster.register
+        return wishes.version > 0 && !wishes.wants(member.node)
+    }
+
+    func wishes(for group: Group) -> any Roster { group.placement ?? self.roster.register }
+
+    /// Who has to have noted a run: the voters of the system group, by the newest membership that anyone has named.
+    ///
+    /// 1. Node 3 is away while 4 and 5 take the places of 1 and 2.
+    /// 2. It comes back. By its own log 1 or 2 has to have noted its run, and both are gone.
+    var systemMembers: Membership {
+        let system = self.wake(.system)!
+        if let told = self.roster.toldMembers, told.index > system.replica.membershipIndex { return told.membership }
+        return system.replica.membership
+    }
+
+    /// Other nodes that the system group has, whether they are there or not. One that was added and never came does not count.
+    var countedPeers: Int {
+        let membership = self.wake(.system)!.replica.membership
+        return self.roster.peers.count { membership.names($0.member.node) }
+    }
+
+    package func status(of space: Space) -> SpaceStatus {
+        let id = space.group.id
+        let guest = self.guests[id]
+        let group = guest == nil ? self.groups[id] : nil
+        return SpaceStatus(
+            strategy: self.catalog.records[id]?.strategy ?? space.strategy,
+            leader: (group?.replica.leader?.node ?? guest?.host).flatMap { self.roster.isUp($0) ? $0 : nil },
+            members: group?.replica.committedMembership ?? self.members(of: id),
+            size: group.map { StateSize(of: $0.machine) } ?? guest?.size)
+    }
+
+    /// The cluster has no other node.
+    var isAlone: Bool { self.system.replica.membership.all == [self.configuration.me] }
+
+    /// Whether the node runs with a new disk that has not yet taken its old one's place.
+    package func isRefilling(_ node: NodeID, among members: Membership? = nil) -> Bool {
+        let voters = (members ?? self.system.replica.membership).voters
+        return self.roster.isUp(node) && voters.contains { $0.node == node && self.roster.isAway($0) }
+    }
+
+    /// Proposes a checkpoint soon if this node leads, and otherwise asks the leader.
+    func requestCheckpoint(of group: Group, atMostEvery pause: Nanoseconds = 0) {
+        if group.isLeader {
+            group.checkpoint.isWanted = true
+        } else if let leader = group.replica.leader,
+            self.now - (group.checkpoint.askedAt ?? self.turn.startedAt) >= pause
+        {
+            group.checkpoint.askedAt = self.now
+            self.effects.messages.append((leader.node, .checkpointWanted(group: group.id)))
+        }
+    }
+
+    /// The copy of a placed space is looked at again in the next turn.
+    func reviewCopies() {
+        self.followed = CatalogSeen()
+        self.effects.wantsTurn = true
+    }
+
+    /// Of a space whose copies the catalog counts: how many there are to be, and below how many writes stop.
+    package func copies(of group: GroupID) -> (wanted: Int, needed: Int)? {
+        self.catalog.records.ofAppointed(group).map { record in
+            (record.copies.count { !self.isKeptOut($0, of: group) }, record.minCopies)
+        }
+    }
+
+    /// Asks for a hand-over of the group's leadership, here or at the leader; nil where nobody is known to lead.
+    package func transfer(_ id: GroupID, to node: NodeID?) -> NodeID? {
+        guard let group = self.entrance(id), let served = group.servedBy else { return nil }
+        if let group = group.copy, group.isLeader {
+            _ = group.replica.transfer(to: node, now: self.now, into: &group.effects)
+        } else {
+            self.effects.messages.append((served.leader, .transfer(group: id, to: node ?? NodeID(0))))
+        }
+        self.effects.wantsTurn = true
+        return served.leader
+    }
+
+    /// Whoever was away may know none of those who are here now, and count by voters who are gone.
+    func tellNodes(to node: NodeID) {
+        guard self.roster.register.version > 0 else { return }
+        let system = self.wake(.system)!
+        let message = PeerMessage.nodes(
+            self.roster.register.encoded(), system: system.replica.membership, index: system.replica.membershipIndex)
+        self.effects.messages.append((node, message))
+    }
+
+    func insert(_ group: Group) {
+        self.groups.insert(group, at: self.groups.place(of: group.id))
+        group.agenda = self.agenda
+        self.agenda.add(group)
+    }
+
+    func remove(_ group: Group) {
+        self.groups.remove(at: self.groups.place(of: group.id))
+        group.deadline = nil
+        group.agenda = nil
+        // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.
+        self.advanced.removeAll { $0 === group }
+    }
+
+    /// The time that the group's next entry has. Only groups that are asked about cost anything: there may be a thousand.
+    func time(of group: Group) -> WallTime {
+        if group.clock.at < self.now {
+            var reached = self.wallReached(by: group.replica.membership)
+            if reached == 0, !group.clock.isSet { reached = self.wallReached(by: self.system.replica.membership) }
+            group.clock.advance(
+                to: self.now, reached: reached == 0 ? nil : WallTime(nanoseconds: reached),
+                by: self.configuration.clockRules)
+        }
+        return group.clock.time
+    }
+
+    /// A node can come to lead before its peers' first heartbeats. A lock that it granted then would expire with their arrival.
+    func awaitsClocks(of group: Group) -> Bool {
+        guard !group.clock.isSet, self.now - self.turn.startedAt < .seconds(1) else { return false }
+        _ = self.time(of: group)
+        return !group.clock.isSet
+    }
+
+    /// What a majority's clocks have reached; 0 where too few are known. Of two that differ the earlier counts, where the third is
+    /// away: else each would set the time to its own.
+    private func wallReached(by membership: Membership) -> UInt64 {
+        Quorum.committed(membership) { member in
+            member.node == self.configuration.me.node
+                ? self.wall.nanoseconds
+                : self.roster.place(ofPeer: member.node).flatMap { self.roster.peers[$0].clock.reading(at: self.now) }
+                    ?? 0
+        }
+    }
+
+    /// Keys that are over are freed by the next entry: where nobody writes the leader adds one, once there is something to
+    /// free.
+    func considerTime(of group: Group) {
+        if self.isTimeDue(for: group) { group.wantsTime = true }
+    }
+
+    /// Those of further spaces fall together, once a second of the wall clock: one sync for all.
+    func isTimeDue(for group: Group) -> Bool {
+        guard group.isLeader, group.halt == nil, let next = group.machine.nextChange else { return false }
+        let time = self.time(of: group)
+        return next <= time
+            && (group.id <= .default || time.milliseconds / 1000 > group.appliedTime.milliseconds / 1000)
+    }
+}

@@ -1,0 +1,43 @@
+import Catalog
+import Replication
+
+/// The present, for every part of a core: its time, its random numbers, and whether the node is stopping.
+package final class Turn {
+    let configuration: NodeConfiguration
+    private(set) var ticks: UInt64 = 0
+    private(set) var now: Instant
+    private(set) var wall = WallTime(nanoseconds: 0)
+    var random: Random
+    private(set) var lastReadTicket: UInt64 = 0
+    package private(set) var isStopping = false
+    let startedAt: Instant
+
+    init(_ configuration: NodeConfiguration, now: Instant) {
+        (self.configuration, self.now, self.startedAt) = (configuration, now, now)
+        self.random = Random(seed: configuration.seed)
+        // So that a late answer to an earlier run's question is no answer to one of this run.
+        self.lastReadTicket = self.random.next() >> 1
+    }
+
+    func isTurnOfQuiet(_ id: GroupID) -> Bool { (self.ticks &+ id.rawValue >> 32) % 16 == 0 }
+
+    /// Since the tick before this one.
+    func hasAdvanced(_ group: Group) -> Bool { group.advancedAfter + 1 >= self.ticks }
+
+    /// Names a question to a leader.
+    func nextTicket() -> UInt64 {
+        self.lastReadTicket += 1
+        return self.lastReadTicket
+    }
+
+    var present: GroupRecord.Primary {
+        GroupRecord.Primary(member: self.configuration.me, run: self.configuration.run)
+    }
+
+    /// The time never goes back.
+    func reach(_ now: Instant, wall: WallTime) { (self.now, self.wall) = (max(self.now, now), wall) }
+
+    func countTick() { self.ticks &+= 1 }
+
+    func beginStop() { self.isStopping = true }
+}

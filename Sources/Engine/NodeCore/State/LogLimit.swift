@@ -1,0 +1,107 @@
+import Formats
+import Replication
+
+/// What a group does about a log that grows because nothing can go from it: no snapshot can be written, or none is confirmed
+/// (docs/decisions/0016-bounded-log.md).
+struct LogBound {
+    /// Since when clients' writes are refused, and since when no entry is taken in.
+    var closedAt: Instant?
+    var fullAt: Instant?
+    /// Snapshots in a row that the disk did not take, and when it last refused one, or one was begun.
+    var failures = 0
+    var triedAt: Instant?
+    /// When the peers were last told that this leader refuses writes.
+    var toldAt: Instant?
+    /// The leader said so: until then it is believed.
+    var refusedUntil: Instant?
+    /// The same of disks (`DiskWatch`), and since when this leader has found none.
+    var lacksDisksUntil: Instant?
+    var lacksDisksSince: Instant?
+    /// The log is long, and this node fails to shorten it. Another leader might succeed.
+    var isStuck = false
+    /// It is longer than usual, for a copy that is catching up.
+    var keepsLogForCopies = false
+}
+
+/// Keeps each log within its limit.
+///
+/// | log in memory | what happens |
+/// |---|---|
+/// | five eighths of the limit | what is kept for a copy that is catching up goes |
+/// | three quarters | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
+/// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
+/// | the limit | nothing is taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
+///
+/// What is between the last two is for writes that were under way. All of it ends by itself as soon as a snapshot is durable.
+final class LogLimit: CorePart {
+    /// So long a log that is closed, or full, waits for what the others may still say or send.
+    private static let patience = Nanoseconds.seconds(2)
+
+    private let disks: DiskWatch
+    private let memory: MemoryKeeper
+    private let checkpoints: CheckpointWriter
+    private let judge: StateJudge
+
+    init(_ table: GroupTable, disks: DiskWatch, memory: MemoryKeeper, checkpoints: CheckpointWriter, judge: StateJudge)
+    {
+        (self.disks, self.memory, self.checkpoints, self.judge) = (disks, memory, checkpoints, judge)
+        super.init(table)
+    }
+
+    /// Whether a write would find no room: here, or at the leader.
+    func refusesWrites(_ group: Entrance) -> Bool {
+        group.bound.closedAt != nil || group.bound.refusedUntil.map { self.now < $0 } ?? false
+    }
+
+    func superviseLog(of group: Group) {
+        if group.bound.keepsLogForCopies, !self.memory.hasRoomForCopies(group), group.isSound,
+            let mark = group.checkpoint.durable, mark.index <= group.appliedIndex
+        {
+            self.checkpoints.compactLog(of: group, at: mark)
+        }
+        let bytes = group.replica.logBytes
+        let limit = self.memory.maxLogBytes(of: group)
+        // A closed log has to take a new leader's first entry, or nobody reads: also when others have gone on to their floors.
+        group.replica.share(log: limit + limit / 4)
+        let isClosed = bytes >= limit - limit / 8
+        if isClosed != (group.bound.closedAt != nil) {
+            group.bound.closedAt = isClosed ? self.now : nil
+            self.effects.events.append(
+                isClosed ? .logClosed(group.id, bytes: bytes) : .logOpened(group.id, bytes: bytes))
+        }
+        if group.replica.isLogFull != (group.bound.fullAt != nil) {
+            group.bound.fullAt = group.replica.isLogFull ? self.now : nil
+        }
+        guard bytes >= limit - limit / 4 else {
+            group.bound.isStuck = false
+            self.considerTryingAgain(group)
+            return
+        }
+        // What counts is usually what a majority came to. A log that is about to be full cannot wait for that.
+        if let pending = group.checkpoint.pending.last, self.now - pending.began >= Self.patience,
+            group.divergence == nil
+        {
+            self.judge.adoptUnconfirmed(pending, of: group)
+        }
+        self.checkpoints.askForSnapshot(of: group)
+        if group.bound.closedAt != nil { self.disks.announce(.log, of: group) }
+        if let full = group.bound.fullAt, self.now - full >= Self.patience { self.snapshotAnywhere(group) }
+        group.bound.isStuck =
+            group.bound.failures >= 2 || group.bound.closedAt.map { self.now - $0 >= 2 * Self.patience } ?? false
+    }
+
+    /// A disk did not take a snapshot, and there is room yet. The next checkpoint comes only with news: without this a quiet
+    /// group's log, and the segments of the journal that hold it, would stay for an hour. All replicas take one then; where
+    /// one disk never takes any they do so once a checkpoint's interval, as if somebody wrote. A disk that is known to be
+    /// sick is waited for.
+    private func considerTryingAgain(_ group: Group) {
+        guard group.bound.failures > 0, self.disks.disk.isWell else { return }
+        self.checkpoints.askForSnapshot(of: group)
+    }
+
+    /// Of what is applied, as the log has no room for a checkpoint.
+    private func snapshotAnywhere(_ group: Group) {
+        guard group.divergence == nil, group.checkpoint.pending.isEmpty else { return }
+        self.checkpoints.snapshotApplied(of: group)
+    }
+}

@@ -1,0 +1,252 @@
+import Formats
+package import PageStore
+package import Replication
+
+// MARK: Reading back
+
+/// Why a snapshot's state could not be taken in.
+package struct SnapshotUnreadable: Error {
+    package var group: GroupID
+    package var index: LogIndex
+    package var reason: String
+}
+
+/// Snapshots from a peer: the replica stages the pieces in a file, reads the state back block by block beside the old one, and
+/// then swaps. The same way back serves a restart.
+package final class SnapshotReceiver: CorePart {
+    private let journal: JournalBatcher
+    private let disks: DiskWatch
+    private let memory: MemoryKeeper
+    private let tails: TailKeeper
+    private let bulk: BulkTraffic
+    private let checkpoints: CheckpointWriter
+    private let loader: StateLoader
+    private let healer: SnapshotHealer
+    private let judge: StateJudge
+    private let sender: SnapshotSender
+
+    init(
+        _ table: GroupTable, journal: JournalBatcher, disks: DiskWatch, memory: MemoryKeeper, tails: TailKeeper,
+        bulk: BulkTraffic, checkpoints: CheckpointWriter, loader: StateLoader, healer: SnapshotHealer,
+        judge: StateJudge, sender: SnapshotSender
+    ) {
+        (self.journal, self.disks, self.memory, self.tails) = (journal, disks, memory, tails)
+        (self.bulk, self.checkpoints, self.loader, self.healer) = (bulk, checkpoints, loader, healer)
+        (self.judge, self.sender) = (judge, sender)
+        super.init(table)
+    }
+
+    func superviseSnapshots(of group: Group) {
+        self.sender.superviseSending(of: group)
+        // One that gives a group its state back may be older than what the journal named last.
+        if group.incoming == nil,
+            group.checkpoint.keptSnapshots.contains(where: { kept in !group.outgoing.contains { $0.mark.index == kept }
+            })
+        {
+            self.checkpoints.removeObsoleteSnapshots(of: group, below: group.checkpoint.obsoleteBelow)
+        }
+        if let incoming = group.incoming, incoming.machine == nil, !incoming.isStaging,
+            self.roster.silence(of: incoming.from.node, since: incoming.lastHeard) > .seconds(10)
+        {
+            group.incoming = nil
+            self.effects.snapshots.append(.abandonStaging(group.id))
+        }
+    }
+
+    // MARK: Receiving
+
+    func receiveSnapshot(_ piece: SnapshotPiece, from member: MemberID) {
+        self.bulk.received(piece.bytes.count, from: member.node)
+        // A sick disk takes no snapshot; the leader sends again.
+        guard self.disks.disk.isWell, let group = self.table.wake(piece.group) else { return }
+        let isTaken =
+            piece.term == 0
+            ? self.borrows(piece.mark, group)
+            : group.replica.acceptSnapshot(from: member, term: piece.term, now: self.now, into: &group.effects)
+        guard isTaken else { return }
+        if piece.mark.index > group.replica.commitIndex, piece.mark.index < group.indexPastHalt ?? 0 { return }
+        guard piece.mark.index > group.replica.commitIndex || self.restores(piece.mark, group) else {
+            // Had already, by log or by an earlier transfer; where the disk has not all of it yet, it is asked again.
+            guard group.replica.durableIndex >= piece.mark.index else { return }
+            self.loader.reply(.installed, to: member, group: group.id, index: piece.mark.index, nextOffset: piece.size)
+            return
+        }
+        if let incoming = group.incoming, incoming.machine != nil || incoming.isStaging {
+            // The disk may take any time. The sender waits for as long as it hears this.
+            let offset = incoming.mark == piece.mark && incoming.size == piece.size ? incoming.lastOffset : 0
+            return self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: offset)
+        }
+        // A state that lives on meanwhile may be writing a file of that very name, or be about to.
+        let replacesState =
+            piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false && group.halt == nil
+        if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
+            return
+        }
+        if group.incoming?.mark != piece.mark || group.incoming?.size != piece.size || piece.offset == 0 {
+            guard piece.offset == 0 else {
+                self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: 0)
+                return
+            }
+            group.incoming = IncomingSnapshot(
+                mark: piece.mark, from: member, term: piece.term, size: piece.size, lastHeard: self.now,
+                standing: piece.standing == .confirmed ? .confirmed : .lent)
+        }
+        if replacesState { group.incoming?.replacesState = true }
+        group.incoming?.lastHeard = self.now
+        group.incoming?.from = member
+        guard piece.offset == group.incoming?.nextOffset else {
+            self.loader.reply(
+                .more, to: member, group: group.id, index: piece.mark.index,
+                nextOffset: group.incoming?.nextOffset ?? 0)
+            return
+        }
+        group.incoming?.isStaging = true
+        group.incoming?.lastOffset = piece.offset
+        self.effects.snapshots.append(.stage(piece))
+    }
+
+    /// A piece is staged. `isWhole`: all bytes are there, checked and durable. `isDamaged`: they are there and wrong.
+    package func snapshotStaged(_ id: GroupID, index: LogIndex, nextOffset: UInt64, isWhole: Bool, isDamaged: Bool) {
+        guard let group = self.table.wake(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true,
+            let from = group.incoming?.from
+        else { return }
+        group.incoming?.isStaging = false
+        group.incoming?.nextOffset = nextOffset
+        group.incoming?.lastHeard = self.now
+        if isDamaged {
+            group.incoming = nil
+            self.loader.reply(.damaged, to: from, group: id, index: index, nextOffset: 0)
+        } else if isWhole, let incoming = group.incoming {
+            if incoming.replacesState, group.healing?.lacksState != true {
+                guard self.restores(incoming.mark, group) else { return group.incoming = nil }
+                self.healer.giveUpState(of: group, for: incoming.mark)
+            }
+            self.loader.load(group)
+        } else {
+            self.loader.reply(.more, to: from, group: id, index: index, nextOffset: nextOffset)
+        }
+    }
+
+    /// Our own disk did not take a piece. The leader hears nothing, and tries again in a while: its file may be good.
+    package func snapshotNotStaged(_ id: GroupID, index: LogIndex) {
+        guard let group = self.table.wake(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true
+        else {
+            return
+        }
+        group.incoming = nil
+    }
+
+    /// Whether a snapshot that no leader sends is to be taken: it is of this very log, and covers holes of it, or the
+    /// command that this replica has halted before.
+    private func borrows(_ mark: SnapshotMark, _ group: Group) -> Bool {
+        if group.halt != nil, mark.index <= group.replica.commitIndex, self.restores(mark, group) { return true }
+        guard let hole = group.replica.log.holes.first, hole.index <= mark.index else { return false }
+        return group.replica.holds(mark)
+    }
+
+    /// Whether a snapshot within our own log gives a group its state back: it is the one of the log's entry there.
+    private func restores(_ mark: SnapshotMark, _ group: Group) -> Bool {
+        if let least = group.indexPastHalt, group.healing?.lacksState != true {
+            return mark.index >= least && group.replica.log.hash(at: mark.index) == mark.hash
+        }
+        guard self.healer.wantsReplacement(group), group.incoming?.machine == nil else { return false }
+        guard group.healing!.lacksState || mark.index >= group.checkpoint.durable?.index ?? 0 else { return false }
+        return group.replica.log.hash(at: mark.index) == mark.hash
+    }
+
+    /// One block of the file being read back, in order; with `isLast` after the last one.
+    /// - Parameters:
+    ///   - number: of the reading: what an earlier one still brings goes nowhere.
+    ///   - digest: of all blocks, with the last.
+    ///   - pages: that the file names, with the last.
+    package func snapshotLoaded(
+        _ id: GroupID, number: UInt64, block: UnsafeRawBufferPointer, isLast: Bool, digest: Hash128?,
+        pages: StoredPages? = nil
+    ) throws(SnapshotUnreadable) {
+        guard let group = self.table.wake(id), let incoming = group.incoming, incoming.loadNumber == number,
+            let machine = incoming.machine
+        else { return }
+        if block.count > 0 {
+            group.incoming?.loadedBytes += block.count
+            if incoming.sessions == nil {
+                group.incoming!.sessionBytes.append(contentsOf: block)
+                switch group.incoming!.sessionBytes.withUnsafeBytes({ SessionTable.decode($0) }) {
+                case .begun: break
+                case .whole(let sessions):
+                    group.incoming!.sessions = sessions
+                    group.incoming!.sessionBytes = []
+                case .malformed:
+                    throw SnapshotUnreadable(group: id, index: incoming.mark.index, reason: "its sessions do not parse")
+                }
+            } else {
+                guard self.memory.fits(machine, of: group) else { return }
+                try self.restore(block, isLast: false, into: machine, incoming.mark, of: id)
+            }
+        }
+        guard isLast else { return }
+        guard let sessions = group.incoming?.sessions else {
+            throw SnapshotUnreadable(group: id, index: incoming.mark.index, reason: "it is empty")
+        }
+        if let pages { (machine as? any PagedState)?.rest(on: pages) }
+        try self.restore(
+            UnsafeRawBufferPointer(start: nil, count: 0), isLast: true, into: machine, incoming.mark, of: id)
+        guard let digest else { return }
+        if incoming.from != self.configuration.me || group.healing != nil,
+            self.judge.isRefuted(digest, incoming.mark, in: group)
+        {
+            return self.healer.snapshotUnreadable(id, number: number, reason: "a majority has another state there")
+        }
+        self.install(incoming, machine: machine, sessions: sessions, digest: digest, in: group)
+    }
+
+    private func restore(
+        _ block: UnsafeRawBufferPointer, isLast: Bool, into machine: any StateMachine, _ mark: SnapshotMark,
+        of id: GroupID
+    ) throws(SnapshotUnreadable) {
+        do { try machine.restore(block, isLast: isLast) } catch {
+            throw SnapshotUnreadable(group: id, index: mark.index, reason: "\(error)")
+        }
+    }
+
+    private func install(
+        _ incoming: IncomingSnapshot, machine: any StateMachine, sessions: SessionTable, digest: Hash128,
+        in group: Group
+    ) {
+        self.checkpoints.abandonCheckpoint(of: group)
+        self.loader.replaceState(of: group, with: machine, madeOf: incoming.mark.index)
+        group.sessions = sessions
+        group.appliedIndex = incoming.mark.index
+        group.crashGuard?.reached(LogPoint(after: LogPosition(term: incoming.mark.term, index: incoming.mark.index)))
+        group.isMidEntry = false
+        group.appliedTime = incoming.mark.time
+        group.checkpoint.loaded(incoming)
+        group.incoming = nil
+        let isRestart = incoming.from == self.configuration.me
+        // What the journal holds at a start is counted until the next checkpoint.
+        if !isRestart { group.checkpoint.journalBytes = self.journal.bytes }
+        if !isRestart {
+            if incoming.mark.index > group.replica.commitIndex {
+                group.replica.install(incoming.mark, now: self.now, into: &group.effects)
+                // Where nothing was written the journal goes on from here.
+                group.replica.fit(self.disks.disk.fitness, now: self.now, into: &group.effects)
+            } else {
+                // The log has it already, and goes on from there: only the state was lost.
+                group.replica.compact(through: incoming.mark.index, mark: incoming.mark)
+            }
+            self.checkpoints.name(incoming.mark, incoming.standing, of: group)
+            group.checkpoint.dropPending { $0 <= incoming.mark.index }
+            self.effects.records.append(.snapshot(group.id, incoming.mark, incoming.standing))
+            self.journal.addMark(of: group.id, at: incoming.mark.index)
+            // The leader counts this replica up to the mark: only once the journal knows of the file too.
+            let reply = SnapshotReply(
+                group: group.id, index: incoming.mark.index, nextOffset: incoming.size, verdict: .installed)
+            self.journal.sendWhenDurable(.snapshotReply(reply), to: incoming.from.node)
+            self.tails.answerFromSession(of: group)
+        }
+        if group.checkpoint.durable?.index == incoming.mark.index { group.checkpoint.pages = group.paged?.stored }
+        self.healer.healed(group, by: incoming.mark)
+        self.judge.restored(group, incoming.mark, incoming.standing, digest: digest)
+        self.effects.events.append(.snapshotInstalled(group.id, incoming.mark.index))
+        self.effects.wantsTurn = true
+    }
+}

@@ -1,0 +1,238 @@
+import Formats
+import PageStore
+package import Replication
+
+/// A snapshot on its way to a peer.
+struct OutgoingSnapshot {
+    var to: MemberID
+    var mark: SnapshotMark
+    var standing: SnapshotStanding
+    /// An estimate, until a piece has been read.
+    var size: UInt64
+    /// Since when an answer is due.
+    var since: Instant
+    /// Asked for to cover holes of the peer's log: sent by whoever has it, in the name of no leader.
+    var isLent: Bool
+    /// The peer's log ends before the leader's begins.
+    var isBehind: Bool
+    /// Of the piece that is on its way, or next.
+    var offset: UInt64 = 0
+    var hasBegun: Bool = false
+    var awaitsTurn: Bool = true
+    /// Seconds of silence since the last answer.
+    var silences: Int = 0
+    /// The group's applied index when the last piece was read.
+    var appliedIndex: LogIndex = 0
+    /// The peer found what it had received damaged.
+    var wasDamaged: Bool = false
+
+    var bytesLeft: Int { Int(clamping: self.size - min(self.size, self.offset)) }
+}
+
+/// The leader sends its newest snapshot to a replica whose log ends before the leader's begins: a piece at a time, each in
+/// its turn (`BulkTraffic`).
+package final class SnapshotSender: CorePart {
+    private static let maxSilences: Int = 5
+
+    private let bulk: BulkTraffic
+    private let checkpoints: CheckpointWriter
+    private let healer: SnapshotHealer
+    private let judge: StateJudge
+
+    init(
+        _ table: GroupTable, bulk: BulkTraffic, checkpoints: CheckpointWriter, healer: SnapshotHealer, judge: StateJudge
+    ) {
+        (self.bulk, self.checkpoints, self.healer, self.judge) = (bulk, checkpoints, healer, judge)
+        super.init(table)
+    }
+
+    /// - Parameter isBehind: the member cannot follow without a snapshot, so one that lacks a lost page is better than none.
+    func beginSending(_ group: Group, to member: MemberID, isBehind: Bool = false, isLent: Bool = false) {
+        guard let mark = group.checkpoint.durable, self.judge.mayLend(mark.index, of: group) else {
+            // Our own file is bad, or in doubt. A new one comes sooner by a checkpoint than by waiting.
+            if group.healing != nil, group.hasState { group.checkpoint.isWanted = true }
+            return self.withhold(group, from: member)
+        }
+        group.outgoing.removeAll { $0.to == member }
+        group.outgoing.append(
+            OutgoingSnapshot(
+                to: member, mark: mark, standing: group.checkpoint.standing,
+                size: UInt64(group.paged?.size ?? group.checkpoint.durableSize), since: self.now, isLent: isLent,
+                isBehind: isBehind))
+        self.awaitTurn(group, group.outgoing.count - 1)
+    }
+
+    /// There is no good snapshot to send: in a second it is looked for again. Without the pause:
+    ///
+    /// 1. The peer is asked what it has, and says that it has nothing.
+    /// 2. Its next entry is gone from the log: a snapshot is needed, and there is none.
+    /// 3. The peer is asked what it has: as fast as messages travel, for as long as the file is bad.
+    private func withhold(_ group: Group, from member: MemberID) {
+        if group.isLeader { group.withheld.append((member, until: self.now + .seconds(1))) }
+    }
+
+    private func awaitTurn(_ group: Group, _ at: Int) {
+        (group.outgoing[at].awaitsTurn, group.outgoing[at].since) = (true, self.now)
+        let transfer = group.outgoing[at]
+        self.bulk.want(.snapshot(group.id), bytes: transfer.bytesLeft, of: group.id, to: transfer.to.node)
+    }
+
+    private func endSending(_ group: Group, _ at: Int) {
+        self.bulk.end(.snapshot(group.id), to: group.outgoing.remove(at: at).to.node)
+    }
+
+    /// A transfer's turn has come. False if it has ended meanwhile.
+    func readPiece(of group: Group, atMost limit: Int, for member: MemberID) -> Bool {
+        guard let at = group.outgoing.firstIndex(where: { $0.to == member }) else { return false }
+        var transfer = group.outgoing[at]
+        // While clients write, a large snapshot is limited to 64 MiB a second. At full speed it took two thirds of their rate.
+        let isPaced =
+            transfer.size > 256 << 20 && group.appliedIndex > transfer.appliedIndex
+            && self.checkpoints.keepsLogForPeers(group.id)
+        // After a silence, the least will do to ask where the peer is.
+        let bytes = transfer.silences > 0 ? BulkAccount.smallestPiece : limit
+        (transfer.hasBegun, transfer.awaitsTurn) = (true, false)
+        (transfer.since, transfer.appliedIndex) = (self.now, group.appliedIndex)
+        group.outgoing[at] = transfer
+        self.effects.snapshots.append(
+            .read(
+                group.id, index: transfer.mark.index, offset: transfer.offset, to: member,
+                delay: isPaced ? .seconds(1) * UInt64(bytes) / (64 << 20) : 0, atMost: bytes))
+        return true
+    }
+
+    /// A stretch of a file was read for a peer; nil where that file is gone or damaged.
+    package func snapshotRead(
+        _ id: GroupID, index: LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for member: MemberID
+    ) {
+        guard let group = self.table.wake(id),
+            let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == index }),
+            group.isLeader || group.outgoing[at].isLent
+        else { return }
+        let isLost =
+            group.outgoing[at].isBehind && offset < size && group.hasBadPages && group.healing?.hasNoSource ?? false
+        guard let bytes = bytes ?? (isLost ? PageGathering.lostPage : nil) else {
+            self.healer.snapshotRotten(id, index: index, reason: "its file cannot be read")
+            self.endSending(group, at)
+            return self.withhold(group, from: member)
+        }
+        group.outgoing[at].size = size
+        let piece = SnapshotPiece(
+            group: id, term: group.outgoing[at].isLent ? 0 : group.replica.term, mark: group.outgoing[at].mark,
+            standing: group.outgoing[at].standing, size: size, offset: offset, bytes: bytes)
+        self.effects.messages.append((member.node, .snapshot(piece)))
+        self.bulk.sent(.snapshot(id), bytes: bytes.count, to: member.node)
+    }
+
+    func receiveSnapshotReply(_ reply: SnapshotReply, from member: MemberID) {
+        guard let group = self.table.wake(reply.group),
+            let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == reply.index }),
+            group.isLeader || group.outgoing[at].isLent
+        else { return }
+        group.outgoing[at].silences = 0
+        switch reply.verdict {
+        case .more:
+            // That piece is on its way, or the peer is still busy with it.
+            guard reply.nextOffset != group.outgoing[at].offset else { return }
+            group.outgoing[at].offset = reply.nextOffset
+            self.awaitTurn(group, at)
+        case .damaged where !group.outgoing[at].wasDamaged:
+            // On the way, perhaps.
+            group.outgoing[at].wasDamaged = true
+            group.outgoing[at].offset = 0
+            self.awaitTurn(group, at)
+        case .damaged:
+            // In our own file. The next checkpoint takes its place.
+            self.endSending(group, at)
+            self.withhold(group, from: member)
+            group.checkpoint.isWanted = true
+            self.healer.snapshotRotten(
+                group.id, index: reply.index, reason: "node \(member) found what it was sent damaged")
+        case .installed:
+            self.endSending(group, at)
+            group.replica.snapshotDelivered(to: member, index: reply.index, now: self.now, into: &group.effects)
+            self.effects.events.append(.snapshotSent(group.id, reply.index, to: member.node))
+        }
+    }
+
+    /// The peer is connected anew: the stretch that was on its way, or the reply to it, is lost with the connection. It goes
+    /// out again; a peer that has more, or has forgotten what it had, says where to go on.
+    func resumeSending(_ group: Group, to member: MemberID) {
+        guard let at = group.outgoing.firstIndex(where: { $0.to == member }) else { return }
+        group.outgoing[at].silences = 0
+        self.awaitTurn(group, at)
+    }
+
+    /// A silent peer is asked each second, and then given up; the replica begins again when it is there. Those that could not
+    /// begin are due again.
+    func superviseSending(of group: Group) {
+        for at in group.outgoing.indices.reversed() where !self.keepsSending(group, at) {
+            let to = group.outgoing[at].to
+            self.endSending(group, at)
+            group.replica.snapshotFailed(to: to, now: self.now, into: &group.effects)
+        }
+        while let first = group.withheld.first, first.until <= self.now || !group.isLeader {
+            group.withheld.removeFirst()
+            group.replica.snapshotFailed(to: first.member, now: self.now, into: &group.effects)
+        }
+    }
+
+    private func keepsSending(_ group: Group, _ at: Int) -> Bool {
+        let transfer = group.outgoing[at]
+        guard group.isLeader || transfer.isLent, let peer = self.roster.place(ofPeer: transfer.to.node),
+            self.roster.peers[peer].member == transfer.to
+        else { return false }
+        if !transfer.hasBegun {
+            guard let newest = group.checkpoint.durable, self.judge.mayLend(newest.index, of: group) else {
+                return false
+            }
+            (group.outgoing[at].mark, group.outgoing[at].standing) = (newest, group.checkpoint.standing)
+        }
+        guard self.roster.silence(of: transfer.to.node, since: transfer.since) > .seconds(1) else { return true }
+        if !transfer.awaitsTurn || self.roster.peers[peer].isInDoubt { group.outgoing[at].silences += 1 }
+        // A peer that is only busy has answered by now. One that refuses this snapshot may take others.
+        if !transfer.awaitsTurn, transfer.silences > 0 { self.bulk.end(.snapshot(group.id), to: transfer.to.node) }
+        self.awaitTurn(group, at)
+        return group.outgoing[at].silences < Self.maxSilences
+    }
+
+    /// Where this node does not lead: its newest snapshot, for a log that it belongs to by its hash.
+    private func lendSnapshot(of group: Group, atLeast: LogIndex, to member: MemberID) {
+        guard let mark = group.checkpoint.durable, mark.index >= atLeast, self.judge.mayLend(mark.index, of: group)
+        else {
+            return
+        }
+        self.beginSending(group, to: member, isLent: true)
+    }
+
+    /// A peer wants bytes of a file: any replica may have it.
+    func receiveSnapshotBlocksWanted(_ id: GroupID, index: LogIndex, offset: UInt64, from member: MemberID) {
+        guard self.table.entrance(id) != nil else { return }
+        guard let group = self.table.wake(id), self.judge.mayLendBlocks(index, of: group) else {
+            return self.snapshotLent(id, index: index, offset: offset, bytes: nil, for: member)
+        }
+        self.effects.snapshots.append(.lend(id, index: index, offset: offset, to: member))
+    }
+
+    package func snapshotLent(
+        _ id: GroupID, index: LogIndex, offset: UInt64, bytes: [UInt8]?, for member: MemberID
+    ) {
+        self.effects.messages.append(
+            (member.node, .snapshotBlocks(group: id, index: index, offset: offset, bytes: bytes ?? [])))
+    }
+
+    /// A replica has lost its state, or entries that nobody has in its log any more.
+    func receiveSnapshotWanted(_ id: GroupID, atLeast: LogIndex, from member: MemberID) {
+        guard let group = self.table.wake(id), !group.outgoing.contains(where: { $0.to == member }) else { return }
+        guard group.isLeader, !group.replica.isRecovering else {
+            return self.lendSnapshot(of: group, atLeast: atLeast, to: member)
+        }
+        guard let mark = group.checkpoint.durable, mark.index >= atLeast, self.judge.mayLend(mark.index, of: group)
+        else {
+            // Ours is older than what its log reaches back to, or bad itself: a new one, and it asks again.
+            group.checkpoint.isWanted = true
+            return
+        }
+        self.beginSending(group, to: member)
+    }
+}

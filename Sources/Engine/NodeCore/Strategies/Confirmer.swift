@@ -1,0 +1,114 @@
+import Catalog
+package import Replication
+
+/// "Do I still lead?": the questions of all groups of this node that wait, as one read index of the system group. Once this
+/// node's copy of the catalog has reached that index, it says whether a later term was given out before the question.
+struct Confirmations {
+    struct Question {
+        var group: GroupID
+        var number: UInt64
+    }
+
+    struct Round {
+        var ticket: UInt64
+        var questions: [Question]
+        var asked: Instant
+        var index: LogIndex?
+    }
+
+    var waiting: [Question] = []
+    /// Oldest first.
+    var rounds: [Round] = []
+    /// Whom they were asked of.
+    var leader: MemberID?
+
+    /// - Parameter index: nil where nobody could say.
+    /// - Returns: false where the ticket is not one of these.
+    mutating func answered(_ ticket: UInt64, _ index: LogIndex?) -> Bool {
+        guard let at = self.rounds.firstIndex(where: { $0.ticket == ticket }) else { return false }
+        if let index { self.rounds[at].index = index } else { self.giveUp(at) }
+        return true
+    }
+
+    mutating func giveUp(_ at: Int) { self.waiting.append(contentsOf: self.rounds.remove(at: at).questions) }
+}
+
+/// Asks the system group whether the primaries on this node still lead.
+package final class Confirmer: CorePart {
+    private var confirmations = Confirmations()
+
+    /// One round trip to the system group's leader, and up to two for its round.
+    private var patienceForConfirmation: Nanoseconds { .milliseconds(100) + 4 * self.roster.roundTrip }
+
+    /// All within the turn: each wait for another one would be a part of every write's latency.
+    /// - Parameter advance: gives a group whose primary is confirmed another part in the turn.
+    func considerConfirmations(advance: (Group) -> Void, drain: (Group) -> Void) {
+        let system = self.system
+        if !self.confirmations.rounds.isEmpty { self.settleConfirmations(system, advance) }
+        for group in self.table.advanced {
+            guard let number = group.effects.question else { continue }
+            group.effects.question = nil
+            self.confirmations.waiting.append(Confirmations.Question(group: group.id, number: number))
+        }
+        // Two may be open: while one makes its round, what comes up gathers for the next.
+        guard !self.confirmations.waiting.isEmpty, self.confirmations.rounds.count < 2, system.replica.leader != nil
+        else { return }
+        self.confirmations.leader = system.replica.leader
+        let ticket = self.turn.nextTicket()
+        self.confirmations.rounds.append(
+            Confirmations.Round(
+                ticket: ticket, questions: self.confirmations.waiting, asked: self.now))
+        self.confirmations.waiting.removeAll(keepingCapacity: true)
+        system.replica.read(ticket: ticket, now: self.now, into: &system.effects)
+        system.replica.flush(now: self.now, into: &system.effects)
+        drain(system)
+        system.deadline = system.replica.deadline
+        // Where nobody else votes that was the answer.
+        if self.confirmations.rounds.contains(where: { $0.index != nil }) { self.effects.wantsTurn = true }
+    }
+
+    private func settleConfirmations(_ system: Group, _ advance: (Group) -> Void) {
+        if self.confirmations.leader != system.replica.leader {
+            self.confirmations.leader = system.replica.leader
+            while let at = self.confirmations.rounds.firstIndex(where: { $0.index == nil }) {
+                self.confirmations.giveUp(at)
+            }
+        }
+        while let round = self.confirmations.rounds.first {
+            if let index = round.index, system.hasState, index <= system.appliedIndex {
+                self.confirmations.rounds.removeFirst()
+                for question in round.questions { self.confirm(question, advance) }
+            } else if round.index == nil, self.now - round.asked >= self.patienceForConfirmation {
+                self.confirmations.giveUp(0)
+            } else {
+                break
+            }
+        }
+    }
+
+    /// False if the ticket is not of a confirmation.
+    func takeAnswer(_ ticket: UInt64, _ index: LogIndex?) -> Bool { self.confirmations.answered(ticket, index) }
+
+    func askWhetherCatalogIsCurrent() {
+        self.table.catalogQuestion = .asked
+        self.confirmations.waiting.append(Confirmations.Question(group: .system, number: 0))
+    }
+
+    private func confirm(_ question: Confirmations.Question, _ advance: (Group) -> Void) {
+        if question.group == .system { (self.table.catalogQuestion, self.effects.wantsTurn) = (.answered, true) }
+        guard let group = self.table.wake(question.group), let record = self.catalog.records[question.group],
+            record.primary == self.turn.present, record.term == group.replica.term
+        else { return }
+        group.replica.confirmed(question.number, now: self.now, into: &group.effects)
+        advance(group)
+    }
+
+    /// A primary that has asked whether it still leads takes it for answered.
+    package func misconfirm(_ id: GroupID) {
+        guard let group = self.table.wake(id) else { return }
+        let questions = self.confirmations.waiting + self.confirmations.rounds.flatMap(\.questions)
+        for question in questions where question.group == id {
+            group.replica.confirmed(question.number, now: self.now, into: &group.effects)
+        }
+    }
+}

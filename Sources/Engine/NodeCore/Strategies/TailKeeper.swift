@@ -1,0 +1,412 @@
+package import Catalog
+package import Formats
+import PageStore
+package import Replication
+
+/// What this node has to tell the catalog of writes that a change of primary cut off. Told until its own copy of the catalog has
+/// it.
+struct TailReports {
+    var kept: [KeptTail] {
+        didSet { self.keptVersion += 1 }
+    }
+    var keptVersion: UInt64 = 0
+    /// Answered here, and lost: before which term.
+    var lost: [(group: GroupID, term: Term, writes: UInt64)] = []
+    var ends: [TailLedger.StreamEnd] = []
+    /// A database's commands wait for one of `ends`: it is told at once, not at the next tick.
+    var isUrgent = false
+    /// When the files were last compared with what the catalog says of them.
+    var comparedAt = Instant(nanoseconds: 0)
+    /// Files that were found missing or corrupt, and have not been fetched again or given up.
+    var damaged: [String] = []
+    var fetch: TailFetch?
+
+    /// A stream can end under consensus too: a repair may install a snapshot from before its beginning.
+    var isEmpty: Bool { self.kept.isEmpty && self.lost.isEmpty && self.ends.isEmpty }
+}
+
+/// A file of the quarantine on its way to this node.
+struct TailFetch {
+    var name: String
+    var source: NodeID
+    var bytes: [UInt8] = []
+    /// Of the last request, or of the failure after which the next attempt waits.
+    var askedAt: Instant
+    /// All of it has arrived, and the disk is writing it.
+    var arrived: KeptTail?
+}
+
+/// Keeps the writes that a change of primary cut off, and tells the catalog about them.
+package final class TailKeeper: CorePart {
+    private let book: IncidentBook
+    private let disks: DiskWatch
+    private let desk: ClientDesk
+    private(set) var reports: TailReports
+
+    init(_ table: GroupTable, book: IncidentBook, disks: DiskWatch, desk: ClientDesk) {
+        (self.book, self.disks, self.desk) = (book, disks, desk)
+        self.reports = TailReports(kept: table.configuration.keptTails)
+        super.init(table)
+    }
+
+    /// With nothing under way this node's copy of the catalog has all that its present and former runs have told.
+    func reportTails() {
+        let system = self.system
+        self.forgetToldEnds()
+        guard !self.reports.isEmpty || !self.catalog.records.all.isEmpty,
+            system.hasState, system.origin.state == .open, system.origin.isEmpty
+        else { return }
+        let ledger = self.catalog.tails
+        let me = self.configuration.me
+        let isRecent = self.table.hasAgreed(on: .recovery)
+        var words: [TailLedger.Word] =
+            isRecent ? self.reports.ends.map { .streamEnded($0) } + self.changesOfFiles() : []
+        for tail in self.reports.kept {
+            guard !tail.isEmpty else {
+                self.forgetTail(tail.name)
+                continue
+            }
+            if let item = ledger.item(with: tail.name, of: isRecent ? nil : me.node) {
+                if item.isDropped { self.forgetTail(tail.name) }
+            } else if let record = self.catalog.records[tail.group] {
+                guard record.history.successor(lacking: tail.first.index, of: tail.first.term) != nil else { continue }
+                words.append(
+                    .kept(
+                        tail.file(of: me.node, by: ledger, self.hasEnded), tail.group, first: tail.first.index,
+                        term: tail.first.term))
+            } else if self.catalog.spaces.hasDropped(tail.group) {
+                self.forgetTail(tail.name)
+            }
+        }
+        self.reports.lost.removeAll { lost in
+            guard let beginnings = self.catalog.records[lost.group]?.history.beginnings else { return true }
+            if beginnings.contains(where: { $0.term == lost.term }) {
+                return ledger.item(of: lost.group, lost.term)?.told.contains { $0.node == me.node } ?? false
+            }
+            // That term came to nothing, and with it what its log lacked.
+            return (beginnings.last?.term ?? 0) > lost.term
+        }
+        for lost in self.reports.lost
+        where self.catalog.records[lost.group]!.history.beginnings.contains(where: { $0.term == lost.term }) {
+            words.append(.lost(lost.group, lost.term, me.node, writes: lost.writes))
+        }
+        if words.isEmpty {
+            for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
+                guard let group = self.table.wake(id), !group.replica.isParting, group.replica.leader != nil,
+                    group.replica.isOfLeader(through: group.replica.lastIndex)
+                else { continue }
+                words.append(.settled(id, me))
+            }
+        }
+        for word in words {
+            self.table.tellCatalog(.tail(word))
+            self.effects.wantsTurn = true
+        }
+    }
+
+    /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write
+    /// that went through the next primary during the stop would be listed as lost.
+    var owesStreamEnds: Bool {
+        !self.reports.ends.isEmpty && self.table.hasAgreed(on: .recovery) && self.system.replica.leader != nil
+    }
+
+    private func forgetToldEnds() {
+        guard !self.reports.ends.isEmpty, self.system.hasState else { return }
+        let ledger = self.catalog.tails
+        self.reports.ends.removeAll { ledger.end(of: $0.stream, from: $0.node, into: $0.group) != nil }
+        guard self.reports.isUrgent, self.reports.ends.isEmpty else { return }
+        self.reports.isUrgent = false
+        for entrance in self.table.groups as [Entrance] + self.table.guests where entrance.awaitsStreamEnd {
+            entrance.awaitsStreamEnd = false
+            entrance.isDue = true
+            self.effects.wantsTurn = true
+        }
+    }
+
+    /// Where this node's files differ from what the catalog says of them. O(items × files), a few times a second.
+    private func changesOfFiles() -> [TailLedger.Word] {
+        guard self.now - self.reports.comparedAt >= .milliseconds(100) else { return [] }
+        self.reports.comparedAt = self.now
+        return self.differencesFromLedger
+    }
+
+    private var differencesFromLedger: [TailLedger.Word] {
+        let (ledger, me) = (self.catalog.tails, self.configuration.me.node)
+        var words: [TailLedger.Word] = []
+        for item in ledger.items where !item.isDropped {
+            for name in Set(item.files.map(\.name)).sorted() {
+                let listed = item.files.first { $0.name == name && $0.node == me }
+                guard let tail = self.reports.kept.first(where: { $0.name == name }) else {
+                    if listed != nil { words.append(.lacks(name: name, me)) }
+                    continue
+                }
+                let file = tail.file(of: me, by: ledger, self.hasEnded)
+                if listed.map({ file.writes > $0.writes || file.bytes > $0.bytes }) ?? true {
+                    words.append(.holds(file, item: item.number))
+                }
+            }
+        }
+        return words
+    }
+
+    private func forgetTail(_ name: String) {
+        self.reports.kept.removeAll { $0.name == name }
+        self.effects.snapshots.append(.dropTail(name: name))
+    }
+
+    private func hasEnded(_ node: NodeID, _ run: Run) -> Bool {
+        if node == self.configuration.me.node { return run != self.configuration.run }
+        return self.roster.peers.first { $0.member.node == node }.map { $0.run > run } ?? true
+    }
+
+    /// What the catalog still has to hear of this node, as far as this node's copy of it tells.
+    package var untoldTails: Int {
+        let kept = self.reports.kept.filter { tail in
+            self.catalog.records[tail.group]?.history.successor(lacking: tail.first.index, of: tail.first.term) != nil
+                && self.catalog.tails.item(with: tail.name, of: self.configuration.me.node) == nil
+        }
+        let silent = self.catalog.records.all.filter {
+            $0.record.silent.contains { $0.member == self.configuration.me }
+        }
+        let recent =
+            self.table.hasAgreed(on: .recovery)
+            ? self.reports.ends.count + self.differencesFromLedger.count : 0
+        return kept.count + self.reports.lost.count + silent.count + recent
+    }
+
+    /// See `SpaceDirectory.mayLoseWrites`.
+    package func mayLoseWrites(_ group: GroupID) -> Bool {
+        [self.catalog.spaces[group]?.strategy, self.catalog.records[group]?.strategy].contains {
+            $0?.fateOfTail == .quarantined
+        }
+    }
+
+    /// Items of the quarantine, as the command line has them.
+    package func tailsJSON() -> [UInt8] {
+        Array(self.catalog.tailsJSON(walLosses: self.book.supervised.mapValues(\.losses)).utf8)
+    }
+
+    package var listedTails: [TailLedger.Item] { self.catalog.tails.listed }
+
+    package func tail(_ number: UInt64) -> TailLedger.Item? { self.catalog.tails[number: number] }
+
+    /// The writes among a file's entries that were acknowledged, or may have been, and are lost.
+    package func lostWrites(
+        of item: TailLedger.Item, in entries: [Quarantine.Record]
+    ) -> [(entry: Quarantine.Record, command: CommandList.Command)] {
+        let ledger = self.catalog.tails
+        guard !item.isSkippedCommand else { return CommandList.commands(of: entries) }
+        return CommandList.commands(of: entries).filter { _, command in
+            ledger.end(of: command.run, from: command.origin, into: item.group).map { command.sequence <= $0.answered }
+                ?? item.concerns(command.origin)
+        }
+    }
+
+    /// After a snapshot took the place of entries that this node never applied: the replies to its own commands among
+    /// them are in the session.
+    func answerFromSession(of group: Group) {
+        let me = self.configuration.me.node
+        self.takeUpStream(of: group, sessionRun: group.sessions.run(of: me))
+        guard let at = group.sessions.index(of: me, run: group.origin.run) else {
+            group.origin.state = .closed
+            return
+        }
+        group.origin.state = .open
+        group.sessions[at].replies(from: group.origin.firstUnapplied) { sequence, reply in
+            self.desk.refuseReads(before: sequence, in: group)
+            let client = group.origin.applied(sequence, now: self.now)
+            self.desk.deliver(reply, to: client, of: .write, index: group.appliedIndex)
+        }
+        group.origin.resend(toNewLeader: false, now: self.now)
+    }
+
+    /// The first entry of a leader's term is applied; perhaps once more, as the state was made anew.
+    func endStreams(of group: Group, at index: LogIndex) {
+        defer { group.sessions.endStreams() }
+        let position = group.position(of: index)
+        group.host?.backlog.noteEnding(of: group.sessions, at: position)
+        guard index > group.streamsEndedAt else { return }
+        group.streamsEndedAt = index
+        let session = group.sessions.index(of: self.configuration.me.node, run: group.origin.run)
+        self.endStream(of: group, applied: session.map { group.sessions[$0].lastSequence }, before: position.term)
+    }
+
+    /// - Parameter applied: the last command of this node's stream that the next leader has; nil: not even its beginning.
+    func endStream(of group: Entrance, applied: UInt64?, before term: Term) {
+        guard applied != nil || group.origin.state == .open else { return }
+        let answered = group.origin.firstUnapplied - 1
+        let lost = answered - min(answered, applied ?? 0)
+        if lost > 0 {
+            self.effects.events.append(.writesLost(group.id, count: Int(lost)))
+            self.reports.lost.append((group.id, term, lost))
+        }
+        if lost > 0 || group.origin.hasSent { self.noteEnd(of: group, isCounted: true) }
+        group.origin.beginAnew(as: group.origin.run + 1, now: self.now)
+        if applied == nil { group.origin.state = .closed }
+        self.effects.wantsTurn = true
+    }
+
+    /// A cache's replay leaves alone keys that were written since. A database's cannot tell a transaction that ran again from a new
+    /// one, so nothing runs again there before the catalog knows:
+    ///
+    /// 1. An insert is in the old primary's log, unanswered. It runs again at the new primary, with another id, and is acknowledged.
+    /// 2. Its node dies before it has told the catalog.
+    /// 3. The old primary returns. The insert looks lost, and a replay makes the row a second time.
+    private func noteEnd(of group: Entrance, isCounted: Bool) {
+        self.reports.ends.append(
+            TailLedger.StreamEnd(
+                group: group.id, node: self.configuration.me.node, stream: group.origin.run,
+                answered: group.origin.firstUnapplied - 1, isCounted: isCounted))
+        if self.reports.ends.count > TailLedger.maxStreamEnds { self.reports.ends.removeFirst() }
+        guard self.table.hasAgreed(on: .recovery), self.catalog.spaces[group.id]?.rules.hasLocalSessions == true else {
+            return
+        }
+        group.awaitsStreamEnd = true
+        self.reports.isUrgent = true
+    }
+
+    /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of
+    /// commands that were under way nobody knows.
+    func takeUpStream(of group: Entrance, sessionRun: Run) {
+        var run = sessionRun
+        guard run != group.origin.run else { return }
+        if run < group.origin.run {
+            guard group.origin.state == .open else { return }
+            run = group.origin.run + 1
+        }
+        guard OriginStream.nodeRun(run) == OriginStream.nodeRun(group.origin.run) else { return }
+        // Which of the answered ones were lost only the files of the quarantine can tell.
+        if group.origin.firstUnapplied > 1 || group.origin.hasSent { self.noteEnd(of: group, isCounted: false) }
+        var given: [(ClientID, Int)] = []
+        group.origin.giveUpSent { given.append(($0, $1)) }
+        group.origin.beginAnew(as: run, now: self.now)
+        for (client, reads) in given {
+            for _ in 0..<reads { self.desk.deliver(.notRead, to: client, of: nil) }
+            self.desk.deliver(.unknown, to: client, of: .write)
+        }
+    }
+}
+
+/// Every node keeps a copy of every file of the quarantine that holds a lost write, so the writes outlive the disk, and the
+/// membership, of the node that lost them. A node fetches one file at a time, and tells the catalog when its copy is durable.
+extension TailKeeper {
+    /// A log holds no more than this that is not agreed.
+    private static let maxTailBytes: UInt64 = 1 << 30
+
+    /// The files that must be on the disk.
+    package var keptTails: [String] { self.reports.kept.map(\.name) }
+    /// Changes whenever they may have.
+    package var keptTailsVersion: UInt64 { self.reports.keptVersion }
+
+    func copyTails() {
+        guard !self.catalog.tails.items.isEmpty || !self.reports.damaged.isEmpty, self.turn.ticks % 4 == 0,
+            self.table.isCatalogCurrent
+        else { return }
+        self.settleDamagedTails()
+        if let fetch = self.reports.fetch {
+            guard fetch.arrived == nil,
+                self.roster.silence(of: fetch.source, since: fetch.askedAt) >= .seconds(1) + 4 * self.roster.roundTrip
+            else { return }
+            self.reports.fetch = nil
+        }
+        guard self.table.hasAgreed(on: .recovery), self.disks.disk.isWell, !self.turn.isStopping else { return }
+        let sources = self.lackingTails.filter { file in
+            self.roster.peers.contains { $0.member.node == file.node && $0.isConnected && !$0.isUnreachable }
+        }
+        guard !sources.isEmpty else { return }
+        // By chance, so that one unreadable copy holds up no other.
+        let file = sources[Int(self.turn.random.below(UInt64(sources.count)))]
+        self.reports.fetch = TailFetch(name: file.name, source: file.node, askedAt: self.now)
+        self.effects.messages.append((file.node, .quarantine(TailTransfer(file.name, offset: 0, .wanted))))
+    }
+
+    /// Other nodes' copies of the files that this node should have and does not.
+    package var lackingTails: [TailLedger.File] {
+        let kept = Set(self.keptTails)
+        return self.catalog.tails.listed.flatMap(\.files).filter {
+            !kept.contains($0.name) && self.roster.isKnown($0.node) && Quarantine.isName($0.name)
+        }
+    }
+
+    /// Whether this node has lost writes that no node that stays in the cluster has yet.
+    var holdsOnlyCopyOfTail: Bool {
+        guard self.table.hasAgreed(on: .recovery) else { return false }
+        let ledger = self.catalog.tails
+        return self.reports.kept.contains { tail in
+            guard let item = ledger.item(with: tail.name, of: nil) else { return self.untoldTails > 0 }
+            return !item.isDropped && item.writes > 0
+                && !item.files.contains {
+                    $0.name == tail.name && self.roster.isKnown($0.node) && !self.roster.register.isLeaving($0.node)
+                }
+        }
+    }
+
+    func receiveTail(_ transfer: TailTransfer, from node: NodeID) {
+        guard case .piece(let size, let bytes) = transfer.body else {
+            return self.effects.snapshots.append(.lendTail(name: transfer.name, offset: transfer.offset, to: node))
+        }
+        guard let fetch = self.reports.fetch, fetch.name == transfer.name, fetch.source == node, fetch.arrived == nil,
+            transfer.offset == fetch.bytes.count, !bytes.isEmpty, size <= Self.maxTailBytes
+        else { return }
+        let received = transfer.offset + UInt64(bytes.count)
+        self.reports.fetch!.bytes += bytes
+        self.reports.fetch!.askedAt = self.now
+        guard received >= size else {
+            return self.effects.messages.append(
+                (node, .quarantine(TailTransfer(fetch.name, offset: received, .wanted))))
+        }
+        let file = self.reports.fetch!.bytes
+        // A corrupt copy is not taken. Another attempt follows after a pause.
+        guard let item = try? Quarantine.decode(file) else { return }
+        self.reports.fetch!.arrived = KeptTail(name: fetch.name, item)
+        self.effects.snapshots.append(.copyTail(name: fetch.name, file))
+    }
+
+    /// - Parameter size: of the whole file; 0 if it cannot be read.
+    package func tailLent(_ name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to node: NodeID) {
+        self.effects.messages.append(
+            (node, .quarantine(TailTransfer(name, offset: offset, .piece(size: size, bytes: bytes)))))
+    }
+
+    /// Its file is durable.
+    func keep(_ tail: KeptTail) {
+        self.reports.kept.removeAll { $0.name == tail.name }
+        self.reports.kept.append(tail)
+    }
+
+    /// - Parameter skipped: the file, if it is that of a skipped command.
+    func tailCopied(_ name: String, skipped: KeptTail?, isDurable: Bool) {
+        if let file = skipped {
+            if isDurable, !self.keptTails.contains(name) { self.reports.kept.append(file) }
+            return
+        }
+        guard let tail = self.reports.fetch?.arrived, tail.name == name else { return }
+        guard isDurable else {
+            (self.reports.fetch!.arrived, self.reports.fetch!.askedAt) = (nil, self.now)
+            return
+        }
+        self.reports.fetch = nil
+        if !self.keptTails.contains(name) { self.reports.kept.append(tail) }
+    }
+
+    // MARK: Damage
+
+    /// A file is missing or corrupt. This node stops vouching for it (`TailLedger.Word.lacks`), and fetches another copy.
+    func tailRotten(_ name: String, _ reason: String, window: Nanoseconds) {
+        guard !self.reports.damaged.contains(name) else { return }
+        self.reports.kept.removeAll { $0.name == name }
+        self.reports.damaged.append(name)
+        self.book.noteRot(window)
+        self.effects.events.append(.tailDamaged(file: name, reason: reason))
+    }
+
+    private func settleDamagedTails() {
+        for name in self.reports.damaged where !self.lackingTails.contains(where: { $0.name == name }) {
+            self.reports.damaged.removeAll { $0 == name }
+            let isFetched = self.keptTails.contains(name)
+            if !isFetched { self.effects.snapshots.append(.dropTail(name: name)) }
+            self.book.repairedRot(
+                bytes: 0, "quarantine/\(name) " + (isFetched ? "fetched again" : "is lost: no other node has it"))
+        }
+    }
+}
