@@ -179,9 +179,6 @@ package final class NodeCore: CorePart {
         self.tails.reportTails()
         self.tails.copyTails()
         self.bulk.tick()
-        #if DEBUG
-            self.desk.clients.checkInvariants()
-        #endif
     }
 
     /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.

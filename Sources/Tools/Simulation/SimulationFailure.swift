@@ -2,6 +2,8 @@ package import Replication
 
 /// What must hold in every run.
 package enum SimulationInvariant: String, Sendable, CaseIterable {
+    /// Each part of a core keeps its own invariants.
+    case partsAreConsistent
     /// At most one leader a term and group.
     case oneLeaderATerm
     /// A new leader has every entry that was committed in an earlier term.

@@ -169,4 +169,10 @@ package final class BulkTraffic: CorePart {
             link.gauge.sample(groups: groups, bytesLeft: bytes, hasLostLog: hasLostLog, now: self.now)
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(
+            !self.isIdle || self.links.allSatisfy { $0.outgoing.isIdle && $0.incoming.isIdle },
+            "a transfer gets no turn")
+    }
 }

@@ -279,6 +279,14 @@ final class Appointer: CorePart {
             primary: GroupRecord.Primary(member: best.member, run: self.presentRun(of: best.member)!),
             end: GroupRecord.LogEnd(index: best.end.index, term: best.end.term), lost: [])
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                !group.isLeader || !group.replica.strategy.isAppointed || group.replica.appointment != nil,
+                "a primary was never appointed")
+        }
+    }
 }
 
 /// Nodes that come and go, in groups whose copies the catalog counts: the leader of the system group brings each record in line

@@ -160,6 +160,14 @@ final class InSyncKeeper: CorePart {
                 ? .appoint(next, lost: []) : .succeed(next, end, lost: [], isBlind: false),
             of: group, record)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.setPenalties.allSatisfy { $0.until <= self.now + Self.longestPenalty },
+                "a copy is kept out for too long")
+        }
+    }
 }
 
 /// A space changes its strategy while it is used. The catalog has the wish, and the group's leader carries it out:

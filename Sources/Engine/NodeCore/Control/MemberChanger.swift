@@ -240,6 +240,10 @@ package final class MemberChanger: CorePart {
         return self.table.hasPlacedSpaces
             && self.catalog.spaces.spaces.contains { $0.placement?.holders.contains(node) ?? false }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.departures.forgottenVersion <= self.roster.register.version, "the register went back")
+    }
 }
 
 /// Nodes come and go as the catalog's register has it:

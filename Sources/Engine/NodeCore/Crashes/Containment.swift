@@ -300,4 +300,11 @@ package final class Containment: CorePart {
         let testimony = CrashLedger.Testimony(of: self.me, proof: group.crashGuard?.proof(before: command.point))
         return testimony == told ? nil : .halted(testimony)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.halt == nil || group.isMidEntry && group.crashGuard != nil, "a halted state could be read")
+        }
+    }
 }

@@ -317,4 +317,11 @@ final class CatalogFollower: CorePart {
             self.effects.events.append(.copyDeleted(id))
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.early.count <= Self.maxEarlyMessages, "too many early messages are kept")
+        for group in self.table.groups {
+            try require(self.table.recovered[group.id] == nil, "an open group could be opened again")
+        }
+    }
 }

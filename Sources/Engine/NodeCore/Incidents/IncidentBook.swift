@@ -183,4 +183,8 @@ package final class IncidentBook: CorePart {
     package func hasSupervisedCopies(_ node: NodeID) -> Bool {
         !self.supervised.values.contains { $0.recovering.contains(node) }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.rotRepaired <= self.rotFound, "more was repaired than found")
+    }
 }

@@ -269,4 +269,9 @@ package final class ContentsWatch: CorePart {
         let system = self.table.wake(.system)!
         return (system.replica.committedMembership.voters.sorted(), system.replica.committedMembershipIndex + 1)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.chunks.returnRound ?? 0 <= self.chunks.round, "the round of the return has not begun")
+        try require(self.chunks.owed.values.allSatisfy { $0 <= self.chunks.round }, "a round is owed before it began")
+    }
 }

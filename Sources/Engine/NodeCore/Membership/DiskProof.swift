@@ -300,6 +300,13 @@ package final class DiskProof: CorePart {
         for at in self.roster.peers.indices { self.sendLogReport(to: at) }
         self.effects.events.append(.restorationEnded)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.rollback == nil || !self.identity.isProven, "an old copy of a disk is proven")
+        try require(
+            !self.identity.isProven || self.runMemory.runs.isComplete, "a proven node has forgotten its peers' runs")
+        try require(self.runMemory.durableVersion <= self.runMemory.version, "the file of runs is ahead of memory")
+    }
 }
 
 /// A disk that is an older copy of itself has forgotten votes and entries. Its node takes no part in any group, keeps its files,

@@ -77,6 +77,13 @@ package final class LeaderEligibility: CorePart {
         if group.bound.isStuck { return .fullLog }
         return self.clockCheck.ahead == nil ? nil : .clock
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.replica.isReluctant == group.isRebuildingState, "a replica misjudges whether it should lead")
+        }
+    }
 }
 
 extension LeaderEligibility {

@@ -98,4 +98,12 @@ package final class OutageWatch: CorePart {
                 || !(entrance.copy?.hasState ?? true) || entrance.copy.map(self.disks.awaitsCopy) == true
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.outage.isFenced == self.table.archiveDemand.isFenced, "the fence is not followed")
+        for group in self.table.groups {
+            try require(
+                !group.isOutOfReach || self.outage.spaces.contains(group.id), "clients are refused without an outage")
+        }
+    }
 }

@@ -216,6 +216,12 @@ package final class PeerWatch: CorePart {
         }
         self.decisions.requestReview()
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for at in self.roster.peers.indices where self.roster.peers[at].run == 0 {
+            try require(!self.roster.peers[at].isSuspected, "a peer is suspected that was never there")
+        }
+    }
 }
 
 /// A leader is who does a leader's work. One whose peers do not answer gives up; and one that waits for a peer in vain, as its

@@ -336,6 +336,14 @@ package final class GuestKeeper: CorePart {
         self.effects.wantsTurn = true
         return guest
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for guest in self.table.guests {
+            try require(guest.channel == nil || guest.host != nil, "a visit has no host")
+            try require(guest.servedBy == nil || guest.servedBy?.leader == guest.host, "requests go past the host")
+            try require(self.table.groups[guest.id]?.hasClients != true, "both a guest and a copy answer clients")
+        }
+    }
 }
 
 /// SQL reads a database's state directly, so its sessions run only where a copy is. Other nodes relay them

@@ -124,6 +124,14 @@ final class Reception: CorePart {
         notices.removeAll(keepingCapacity: true)
         if visitor.isBehind { visitor.isDismissed = true }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.host?.reception != nil || group.host?.visitors.isEmpty != false,
+                "a copy has visitors, and takes none")
+        }
+    }
 }
 
 extension Group {

@@ -235,6 +235,14 @@ package final class ClientDesk: CorePart {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
         for _ in commands { self.deliver(.notRead, to: client, of: nil) }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.clients.areHeldCounted, "the held requests are miscounted")
+        for group in self.table.groups {
+            try require(group.origin.outstandingBytes >= 0 && group.reads.count >= 0, "more was answered than asked")
+            try require(!group.origin.isEmpty || group.origin.outstandingBytes == 0, "an empty stream holds bytes")
+        }
+    }
 }
 
 /// Large writes of this node's clients take turns, so that a small one waits for a few megabytes, not for all of them:

@@ -56,9 +56,8 @@ struct ClientRequests {
     }
 
     /// O(clients).
-    func checkInvariants() {
-        let total = self.clients.values.reduce((0, 0)) { ($0.0 + $1.held.count, $0.1 + $1.held.byteCount) }
-        invariant(total == self.held, "clients hold \(total), but \(self.held) are counted")
+    var areHeldCounted: Bool {
+        self.held == self.clients.values.reduce((0, 0)) { ($0.0 + $1.held.count, $0.1 + $1.held.byteCount) }
     }
 }
 

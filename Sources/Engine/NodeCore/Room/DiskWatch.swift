@@ -13,7 +13,7 @@ package import Replication
 /// was written in memory becomes durable in the same order, and what rested on it leaves then.
 package final class DiskWatch: CorePart {
     /// How often a leader that refuses writes says so, and how long it is believed.
-    private static let announcement = Nanoseconds.milliseconds(500)
+    static let announcement = Nanoseconds.milliseconds(500)
 
     private let journal: JournalBatcher
     private let book: IncidentBook
@@ -268,6 +268,13 @@ package final class DiskWatch: CorePart {
                 !space.rules.isSupervised && self.table.groups[space.group.id] != nil
                     && self.room.isShort(for: space.rules.diskUse)
             }
+    }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(group.replica.isSlow == self.slowDisk.isSlow, "a replica misjudges its disk's speed")
+            try require(group.id != .system || group.shortSince == nil, "the catalog refuses writes for lack of copies")
+        }
     }
 }
 

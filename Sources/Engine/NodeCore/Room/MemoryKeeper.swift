@@ -181,6 +181,13 @@ package final class MemoryKeeper: CorePart {
     var areLogsLong: Bool { self.budget.logs >= self.configuration.maxLogBytes / 4 }
 
     func hasRoomForCopies(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(group.pendingMemory.writes >= 0, "more memory was released than proposed")
+            try require(!group.awaitsRoom || group.evicting != nil, "writes wait for a state that cannot evict")
+        }
+    }
 }
 
 /// A cache's leader keeps it within its limit. It proposes an eviction ahead of the writes that need the room, so both commit in

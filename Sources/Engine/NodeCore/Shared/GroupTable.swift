@@ -342,4 +342,16 @@ package final class GroupTable {
         return next <= time
             && (group.id <= .default || time.milliseconds / 1000 > group.appliedTime.milliseconds / 1000)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.groupIDs.first == .system, "the system group is missing")
+        try require(zip(self.groupIDs, self.groupIDs.dropFirst()).allSatisfy(<), "the groups are out of order")
+        try require(
+            zip(self.guests, self.guests.dropFirst()).allSatisfy { $0.id < $1.id }, "the guests are out of order")
+        try require(self.advanced.isEmpty, "a group's writes were not gathered")
+        for group in self.groups {
+            try require(group.agenda === self.agenda, "an open group cannot be scheduled")
+            try require((group.deadline == nil) == (group.timedAt == nil), "the agenda misses a deadline")
+        }
+    }
 }

@@ -105,4 +105,14 @@ package final class NodeRoster {
     func noteMembers(_ membership: Membership, at index: LogIndex) {
         if index > self.toldMembers?.index ?? 0 { self.toldMembers = (index, membership) }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for at in self.peers.indices {
+            let node = self.peers[at].member.node
+            try require(node != self.configuration.me.node, "a node is its own peer")
+            try require(at == 0 || self.peers[at - 1].member.node < node, "the peers are out of order")
+            try require(!self.peers[at].isConnected || self.peers[at].run != 0, "a connected peer has no run")
+        }
+        try require(self.roundTrip <= self.configuration.maxRoundTrip, "the round trip exceeds its limit")
+    }
 }

@@ -361,6 +361,15 @@ package final class CheckpointWriter: CorePart {
         guard let group = self.table.wake(id), group.isLeader else { return }
         group.checkpoint.isWanted = true
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.replica.isDetached || group.replica.log.baseIndex <= group.checkpoint.durable?.index ?? 0,
+                "entries are gone that no snapshot covers")
+            try require(group.checkpoint.running?.index ?? 0 <= group.appliedIndex, "a snapshot is ahead of its state")
+        }
+    }
 }
 
 /// A group whose replica has let go of the journal (`Replica+Detached`): it is read from, and takes no snapshot before the disk

@@ -131,4 +131,10 @@ final class HoleFiller: CorePart {
         self.effects.events.append(.recoveryGivenUp(group.id, holes))
         group.replica.resign(now: self.now, into: &group.effects)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(group.replica.log.isWhole || group.holes != nil, "missing entries are not being repaired")
+        }
+    }
 }

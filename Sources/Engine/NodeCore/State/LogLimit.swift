@@ -104,4 +104,12 @@ final class LogLimit: CorePart {
         guard group.divergence == nil, group.checkpoint.pending.isEmpty else { return }
         self.checkpoints.snapshotApplied(of: group)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.bound.refusedUntil ?? self.now <= self.now + 3 * DiskWatch.announcement,
+                "a leader's refusal is believed for too long")
+        }
+    }
 }

@@ -116,6 +116,13 @@ package final class Rewinder: CorePart {
         if let durable = group.checkpoint.durable { group.appliedIndex = durable.index }
         self.loader.replay(group)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.noticedIndex <= group.replica.lastIndex, "notices count as given for entries that were cut off")
+        }
+    }
 }
 
 extension OriginStream {

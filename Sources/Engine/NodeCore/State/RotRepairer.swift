@@ -198,4 +198,10 @@ package final class RotRepairer: CorePart {
             self.effects.rewrites.append(first.file)
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(
+            self.rot.files.count + self.rot.segments.count <= self.book.rotCounts.open, "damage is not counted as open")
+        try require(!self.rot.segments.contains(where: \.isInBatch), "a repair waits for no batch")
+    }
 }

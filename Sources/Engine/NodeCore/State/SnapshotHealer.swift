@@ -347,4 +347,10 @@ package final class SnapshotHealer: CorePart {
         self.effects.events.append(.healed(group.id))
         self.effects.wantsTurn = true
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(group.healing?.isOfRot != false || group.healing?.lacksState == true, "a refuted state is kept")
+        }
+    }
 }

@@ -249,4 +249,12 @@ package final class SnapshotReceiver: CorePart {
         self.effects.events.append(.snapshotInstalled(group.id, incoming.mark.index))
         self.effects.wantsTurn = true
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.incoming?.isStaging != true || group.incoming?.machine == nil,
+                "a file is read while it is written")
+        }
+    }
 }

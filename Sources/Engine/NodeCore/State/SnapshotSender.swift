@@ -235,4 +235,12 @@ package final class SnapshotSender: CorePart {
         }
         self.beginSending(group, to: member)
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            try require(
+                group.outgoing.allSatisfy { transfer in group.outgoing.count { $0.to == transfer.to } == 1 },
+                "a peer is sent two snapshots at once")
+        }
+    }
 }

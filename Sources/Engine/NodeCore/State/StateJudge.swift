@@ -408,4 +408,13 @@ package final class StateJudge: CorePart {
         // Doubts have come up meanwhile: then the log since the snapshot before is what tells.
         if group.divergence == nil { self.adoptUnconfirmed(pending, of: group) }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        for group in self.table.groups {
+            guard let divergence = group.divergence else { continue }
+            try require(divergence.stage != .fetching || divergence.isStateDiscarded, "a refuted state is kept")
+            try require(
+                !divergence.isStateDiscarded || divergence.isBooked, "a state was discarded without an incident")
+        }
+    }
 }

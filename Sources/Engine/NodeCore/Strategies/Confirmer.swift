@@ -111,4 +111,8 @@ package final class Confirmer: CorePart {
             group.replica.confirmed(question.number, now: self.now, into: &group.effects)
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.confirmations.rounds.count <= 2, "more than two rounds are open")
+    }
 }

@@ -285,6 +285,13 @@ package final class TailKeeper: CorePart {
             self.desk.deliver(.unknown, to: client, of: .write)
         }
     }
+
+    func checkInvariants() throws(BrokenInvariant) {
+        try require(self.reports.ends.count <= TailLedger.maxStreamEnds, "too many ends of streams are kept")
+        for group in self.table.groups {
+            try require(!group.awaitsStreamEnd || self.reports.isUrgent, "commands wait for a report that is not due")
+        }
+    }
 }
 
 /// Every node keeps a copy of every file of the quarantine that holds a lost write, so the writes outlive the disk, and the

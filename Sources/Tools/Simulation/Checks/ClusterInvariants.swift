@@ -161,6 +161,9 @@ extension World {
         try self.checkSuccession(node)
         try self.checkLeases(of: core, node)
         try self.checkEvictions(of: core, node)
+        do { try core.checkInvariants() } catch {
+            throw Violation(.partsAreConsistent, "node \(node.number): \(error)")
+        }
         self.notePledges(of: core, node)
     }
 }
