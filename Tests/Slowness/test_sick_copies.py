@@ -8,6 +8,7 @@ import redis
 
 from harness.nodes import HOST, NODES, Cluster, eventually
 from harness.sickness import stopped
+from harness.slow import SlowCluster
 from harness.testing import BINARY, PORT, space
 
 SLOW_SYNC = """
@@ -20,13 +21,6 @@ int fdatasync(int file) {
     return syscall(SYS_fdatasync, file);
 }
 """
-
-
-class SlowCluster(Cluster):
-    """The syncs of node 1 are slow while the folder has the file `is-slow`."""
-
-    def _launcher(self, node):
-        return ["env", f"LD_PRELOAD={self.folder / 'slow.so'}"] if node == 1 else []
 
 
 def role(cluster, node):
@@ -49,9 +43,7 @@ def carts_led_by_first(cluster, strategy):
 
 
 def test_a_slow_primary_hands_over_and_returns_when_it_is_well(tmp_path):
-    compiler = ["cc", "-shared", "-fPIC", "-x", "c", "-", "-o", tmp_path / "slow.so"]
-    subprocess.run(compiler, input=SLOW_SYNC, text=True, check=True)
-    with SlowCluster(BINARY, tmp_path, PORT) as cluster:
+    with SlowCluster(BINARY, tmp_path, PORT, SLOW_SYNC) as cluster:
         carts = carts_led_by_first(cluster, "in-sync")
 
         def incidents():

@@ -78,6 +78,7 @@ final class Runtime {
     private var waiters = Waiters()
     private var isTurnScheduled = false
     private var isAnotherTurnScheduled = false
+    private var tickPace: TickPace = TickPace()
     private var hasBegun = false
     /// Memory that the system is to have back (`considerTrimming`).
     var trim = (isDue: false, journalBytes: 0)
@@ -264,6 +265,7 @@ final class Runtime {
         let wantsTurn = self.carryOut()
         let ended = Clock.now
         self.heartbeats.coreTurned(at: ended)
+        self.tickPace.turnEnded(at: ended)
         self.armDeadline()
         if !self.hasServed, self.core.reporter.mayServe {
             self.hasServed = true
@@ -294,12 +296,13 @@ final class Runtime {
     /// Where nothing came in since the last tick. Its processor time is that of waking up: each tick finds its caches cold.
     private static let idlePause = Nanoseconds.milliseconds(40)
 
-    private func scheduleTick() {
+    private func scheduleTick(in delay: Nanoseconds? = nil) {
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.tick = self.loop.scheduleTask(in: .nanoseconds(Int64(self.pause))) { bound.value.onTick() }
+        self.tick = self.loop.scheduleTask(in: .nanoseconds(Int64(delay ?? self.pause))) { bound.value.onTick() }
     }
 
     private func onTick() {
+        if let delay = self.tickPace.delayOfTick(at: Clock.now) { return self.scheduleTick(in: delay) }
         // The last tick's own turn is one.
         self.pause = self.turns > 1 ? Self.activePause : Self.idlePause
         self.turns = 0
@@ -334,8 +337,16 @@ final class Runtime {
         if let wakeAt, wakeAt <= deadline, wakeAt > now { return }
         self.wake?.cancel()
         self.wakeAt = deadline
+        self.scheduleWake(in: max(deadline - now, 100_000))
+    }
+
+    private func scheduleWake(in delay: Nanoseconds) {
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.wake = self.loop.scheduleTask(in: .nanoseconds(Int64(max(deadline - now, 100_000)))) {
+        self.wake = self.loop.scheduleTask(in: .nanoseconds(Int64(delay))) {
+            // The regular tick goes first, or a run of deadlines could keep it waiting.
+            if let delay = bound.value.tickPace.delayOfTick(at: Clock.now) {
+                return bound.value.scheduleWake(in: delay + .milliseconds(1))
+            }
             bound.value.wakeAt = nil
             bound.value.begin()
             bound.value.core.tick()
