@@ -34,7 +34,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz fuzz-ports
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases zones upgrade bench bars peers
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
 	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
@@ -63,6 +63,7 @@ help:
 	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes"
 	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
 	@echo "  leases          pause and cut off a leader that reads by lease 100 times, and look for stale reads (needs root)"
+	@echo "  pauses          meet idle and busy in-sync and primary-backup caches with each fault of one node (needs root)"
 	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
@@ -244,7 +245,7 @@ stage-test-build: stage-build
 stage-simulation:
 	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
 
-LONG_STAGES := slow-pytest simulation differential fuzz fuzz-ports drill drill-broken rot kills alter leases eviction zones soak \
+LONG_STAGES := slow-pytest simulation differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses eviction zones soak \
 	postgres-soak apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
@@ -358,6 +359,9 @@ soak: setup $(NEEDS_FAST) $(PYTHON)
 
 leases: setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/leases.py --kintsugi '$(FAST_PROGRAM)'
+
+pauses: setup $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) tools/soak/pauses.py --kintsugi '$(FAST_PROGRAM)'
 
 zones: $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/zones.py --kintsugi '$(FAST_PROGRAM)' --rate $(or $(RATE),100)
