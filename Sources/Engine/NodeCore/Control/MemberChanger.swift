@@ -7,7 +7,7 @@ package import Replication
 ///
 /// | the membership says | then |
 /// |---|---|
-/// | the register has node N, and it is no member of the group (`MemberChanger`) | it becomes a learner |
+/// | the register has node N, and it is no member of the group | it becomes a learner |
 /// | node N votes with another incarnation than is connected | the connected one becomes a learner |
 /// | it is a learner that is to vote, and has the log | it votes, and the old one, or who leaves to it, does not, in one joint change |
 /// | node N follows without a vote, with another incarnation than is connected | the connected one follows in its place |

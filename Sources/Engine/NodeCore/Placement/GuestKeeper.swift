@@ -21,7 +21,7 @@ package final class GuestKeeper: CorePart {
     private let checkpoints: CheckpointWriter
     private let reception: Reception
     private var givenUpCopies = GivenUpCopies()
-    /// How many SQL sessions read this node's copy of each database (`GuestKeeper`).
+    /// How many SQL sessions read this node's copy of each database.
     private var sqlSessions: [GroupID: Int] = [:]
 
     init(

@@ -46,7 +46,7 @@ class Entrance {
     final var unservedSince: Instant?
     /// This node turns the space's clients away (`OutageWatch`).
     final var isOutOfReach = false
-    /// Commands are not sent again until the catalog knows that they had no answer (`Rewinder`).
+    /// Commands are not sent again until the catalog knows that they had no answer (`TailKeeper`).
     final var awaitsStreamEnd = false
     final var bound = LogBound()
     /// Of the writes that came in at this node.

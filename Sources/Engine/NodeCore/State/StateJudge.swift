@@ -396,7 +396,7 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// The file is durable: it counts when it is known to be what a majority has (`StateJudge`).
+    /// The file is durable: it counts when it is known to be what a majority has.
     /// - Parameter digest: of the state in it.
     package func snapshotDurable(_ id: GroupID, index: LogIndex, digest: Hash128, pages: StoredPages? = nil) {
         guard let group = self.table.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
