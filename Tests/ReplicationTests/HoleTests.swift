@@ -44,6 +44,18 @@ import Testing
         #expect(cluster[2].isWhole)
     }
 
+    @Test func anAnswerOnABusyLinkIsWaitedFor() {
+        let cluster = Cluster.settled()
+        cluster.restart(2, withHolesAt: 4)
+        #expect(cluster.take { !$0.wanted.isEmpty }.count == 1)
+        cluster.settle()
+        cluster[2].replica.awaitFilling { _ in .seconds(1) }
+        cluster.advance(.seconds(1))
+        #expect(cluster.take { !$0.wanted.isEmpty }.isEmpty)
+        cluster.advance(.seconds(1))
+        #expect(cluster.take { !$0.wanted.isEmpty }.count == 1)
+    }
+
     @Test func onlyTheVeryEntryIsTaken() {
         let cluster = Cluster.settled()
         cluster.restart(2, withHolesAt: 4)

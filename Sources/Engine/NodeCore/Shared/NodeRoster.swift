@@ -58,8 +58,13 @@ package final class NodeRoster {
 
     /// For how long a peer has not answered, without the time that messages wait on a link that works.
     func silence(of node: NodeID, since: Instant) -> Nanoseconds {
-        guard let at = self.place(ofPeer: node), !self.peers[at].isInDoubt else { return self.now - since }
-        return self.now - min(self.now, since + self.peers[at].awaited.queueing(now: self.now))
+        self.now - min(self.now, since + self.queueing(to: node))
+    }
+
+    /// How long a message and its answer are on the link just now; 0 if the peer is in doubt.
+    func queueing(to node: NodeID) -> Nanoseconds {
+        guard let at = self.place(ofPeer: node), !self.peers[at].isInDoubt else { return 0 }
+        return self.peers[at].awaited.queueing(now: self.now)
     }
 
     func send(_ body: GuestMessage.Body, of group: GroupID, to node: NodeID) {

@@ -90,6 +90,7 @@ final class HoleFiller: CorePart {
 
     func superviseHoles(of group: Group) {
         guard let repair = group.holes else { return }
+        group.replica.awaitFilling(behind: self.roster.queueing)
         if self.now - repair.toldAt >= Self.hope { self.tellFilled(group) }
         if let wanted = group.replica.snapshotWanted, group.incoming == nil,
             self.now - (repair.snapshotAsked ?? Instant(nanoseconds: 0)) >= Self.patience
