@@ -148,7 +148,9 @@ import Testing
         let pipeline = (0..<100).flatMap { _ in encode(["SET", "k", value].map { Array($0.utf8) }) }
         let sockets = try (0..<20).map { _ in try server.connect() }
         let sent = sockets.map { $0.push(pipeline) ?? 0 }
-        while try server.inspect({ server, _ in server.connections.values.count { $0.isPaused } }) < sockets.count {}
+        while try server.inspect({ server, _ in server.connections.values.count { $0.intake.isPaused } })
+            < sockets.count
+        {}
         let asked = try server.inspect { server, _ in server.asked.bytes }
         #expect(asked > limit / 2 && asked < limit - value.utf8.count)
         try server.inspect { _, backend in backend.isHeld = false }

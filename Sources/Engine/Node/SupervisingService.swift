@@ -46,7 +46,7 @@ extension ServiceHost {
     /// Of a space that a restore is building: the name that it will have.
     package func lastingName(of group: GroupID) -> String? { self.node.core.space(of: group)?.lastingName }
 
-    package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.supervise(group, as: space) }
+    package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.book.supervise(group, as: space) }
 
     package func copyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
         self.input.book.supervisedCopyFailed(cause, of: group, window: window)
@@ -62,7 +62,7 @@ extension ServiceHost {
     /// A client has waited this long for the space's primary.
     package func noteWaiting(for group: GroupID, _ wait: Nanoseconds) {
         let now = Clock.now.nanoseconds
-        self.input.noteWaiting(forSupervised: group, since: Instant(nanoseconds: now - min(now, wait)))
+        self.input.book.noteWaiting(forSupervised: group, since: Instant(nanoseconds: now - min(now, wait)))
     }
 
     private var input: NodeCore {

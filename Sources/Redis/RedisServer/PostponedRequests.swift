@@ -55,7 +55,7 @@ extension RedisConnection {
     /// Takes it up again later, or refuses it: where it has waited for long enough, or its client sends no more.
     func postponeUntilServing(_ kind: RequestKind, _ command: [UInt8], to space: GroupID, since: NIODeadline?) {
         let since = since ?? .now()
-        guard self.server.isStarting, .now() - since < self.server.options.patienceAtStart, !self.isInputEnded else {
+        guard self.server.isStarting, .now() - since < self.server.options.patienceAtStart, !self.intake.isEnded else {
             return self.refuseAsLoading(command)
         }
         self.postpone(PostponedRequest(work: .operation(kind, command, space), since: since))
@@ -75,7 +75,7 @@ extension RedisConnection {
 
     private func endPostponement() {
         self.postponed = nil
-        if case .operation(let purpose, _, _, _)? = self.owed.last { self.isBlocked = purpose != .command }
+        if case .operation(let purpose, _, _, _)? = self.replies.owed.last { self.isBlocked = purpose != .command }
     }
 
     fileprivate func leftQueue(_ refusal: Refusal?) {

@@ -10,7 +10,7 @@ import Sharding
 extension RedisConnection {
     func run(_ arguments: RedisArguments) {
         let spec = CommandTable.spec(named: arguments[0])
-        guard spec?.id == .exec, let size = self.transaction.map({ ($0.commands.count, $0.bytes) }) else {
+        guard spec?.id == .exec, let size = self.state.transaction.map({ ($0.commands.count, $0.bytes) }) else {
             return self.run(arguments, as: spec, knownBy: arguments.all)
         }
         // A ban on the word alone would refuse all transactions.
@@ -18,7 +18,7 @@ extension RedisConnection {
     }
 
     private func run(_ arguments: RedisArguments, as spec: CommandSpec?, knownBy identity: UnsafeRawBufferPointer) {
-        let watch = RequestWatch(in: self.space, user: self.user?.label ?? CrashLabel(literal: "default"))
+        let watch = RequestWatch(in: self.space, user: self.state.user?.label ?? CrashLabel(literal: "default"))
         if let reason = watch.ban(on: identity) {
             return spec?.id == .exec ? self.abort(reason) : self.fail("ERR \(reason)")
         }
@@ -54,8 +54,8 @@ extension RedisConnection {
             let text = "NOAUTH Authentication required."
             return spec.id == .exec ? self.abort(text) : self.fail(text)
         }
-        if let user = self.user, !self.permits(user, spec, arguments) { return }
-        if self.version == 2, !self.subscriptions.isEmpty, !Self.isForSubscribers(spec.id) {
+        if let user = self.state.user, !self.permits(user, spec, arguments) { return }
+        if self.state.version == 2, !self.subscriptions.isEmpty, !Self.isForSubscribers(spec.id) {
             self.server.statistics.rejected(spec.id)
             return self.fail(
                 "ERR Can't execute '\(fullName)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
@@ -69,14 +69,14 @@ extension RedisConnection {
             return self.fail(Self.needsUpgrade)
         }
         if !self.server.monitors.isEmpty { self.server.show(arguments, of: self) }
-        if self.transaction != nil, ![.exec, .watch, .multi, .discard, .reset, .quit].contains(spec.id) {
+        if self.state.transaction != nil, ![.exec, .watch, .multi, .discard, .reset, .quit].contains(spec.id) {
             return self.queue(spec, arguments)
         }
         switch spec.kind {
         case .read where spec.id == .watch: self.watch(spec, arguments)
         case .read where self.asksAboutOwnSubscribers(spec, arguments): self.local(spec, arguments)
         case .write where spec.id == .exec: self.exec()
-        case .write where self.selected != self.database && Self.namesDatabase(spec.id, arguments):
+        case .write where self.state.selected != self.state.database && Self.namesDatabase(spec.id, arguments):
             self.fail("ERR keys do not go from one space to another, and this one has one database")
         case .write where Self.asRead(spec.id) != nil && !Self.stores(arguments):
             self.submit(CommandTable.spec(Self.asRead(spec.id)!), arguments)
@@ -184,7 +184,7 @@ extension RedisConnection {
 
     /// An error; within MULTI it also breaks the transaction.
     func fail(_ text: String) {
-        self.transaction?.isBroken = true
+        self.state.transaction?.isBroken = true
         self.answer { $0.error(text) }
     }
 
@@ -203,7 +203,7 @@ extension RedisConnection {
         let text =
             Array("ERR unknown command '".utf8) + Array(arguments.word(0).prefix(128))
             + Array("', with args beginning with: ".utf8) + quoted
-        self.transaction?.isBroken = true
+        self.state.transaction?.isBroken = true
         self.answer { $0.error(text) }
     }
 
@@ -214,7 +214,7 @@ extension RedisConnection {
     }
 
     func unknownSubcommand(of spec: CommandSpec, _ arguments: RedisArguments) {
-        self.transaction?.isBroken = true
+        self.state.transaction?.isBroken = true
         self.answer {
             $0.error(
                 Array("ERR unknown subcommand '".utf8) + Array(arguments.word(1).prefix(128))
@@ -224,7 +224,7 @@ extension RedisConnection {
 
     /// An error that ends with a word of the request.
     func fail(_ before: StaticString, _ word: UnsafeRawBufferPointer, _ after: StaticString = "") {
-        self.transaction?.isBroken = true
+        self.state.transaction?.isBroken = true
         self.answer { $0.error(before, word, after) }
     }
 
@@ -249,14 +249,16 @@ extension RedisConnection {
     // MARK: Transactions
 
     private func multi() {
-        guard self.transaction == nil else { return self.answer { $0.error("ERR MULTI calls can not be nested") } }
-        self.transaction = Transaction(database: self.database)
+        guard self.state.transaction == nil else {
+            return self.answer { $0.error("ERR MULTI calls can not be nested") }
+        }
+        self.state.transaction = ClientState.Transaction(database: self.state.database)
         self.answer { $0.ok() }
     }
 
     private func queue(_ spec: CommandSpec, _ arguments: RedisArguments) {
         // It can only be discarded: nothing more is kept.
-        if self.transaction!.isBroken {
+        if self.state.transaction!.isBroken {
             if spec.id == .kintsugi { return self.fail("ERR '\(spec.name)' is not supported within a transaction") }
             return self.answer { $0.simple("QUEUED") }
         }
@@ -265,7 +267,7 @@ extension RedisConnection {
             guard self.space(of: number).map({ $0 == self.space }) ?? true else {
                 return self.fail("ERR a transaction is of one space: SELECT of another is not allowed in it")
             }
-            if Self.databases.contains(number) { self.transaction!.database = Int(number) }
+            if Self.databases.contains(number) { self.state.transaction!.database = Int(number) }
         }
         if spec.kind == .local || self.asksAboutOwnSubscribers(spec, arguments) {
             guard spec.id != .save, spec.id != .shutdown else {
@@ -276,49 +278,53 @@ extension RedisConnection {
             }
             let words = (0..<arguments.count).map { Array(arguments[$0]) }
             size = words.reduce(64) { $0 + $1.count + 32 }
-            self.transaction!.commands.append(.local(spec, words))
+            self.state.transaction!.commands.append(.local(spec, words))
         } else {
             var command: [UInt8] = []
-            self.encode(spec.id, arguments, database: self.transaction!.database, into: &command)
+            self.encode(spec.id, arguments, database: self.state.transaction!.database, into: &command)
             size = command.count + 4
-            self.transaction!.commands.append(.operation(command))
+            self.state.transaction!.commands.append(.operation(command))
         }
-        self.transaction!.bytes += size
-        guard self.transaction!.bytes <= Self.maxTransactionBytes else {
-            self.transaction!.commands = []
+        self.state.transaction!.bytes += size
+        guard self.state.transaction!.bytes <= Self.maxTransactionBytes else {
+            self.state.transaction!.commands = []
             return self.fail("ERR the transaction is larger than \(Self.maxTransactionBytes) bytes")
         }
         self.answer { $0.simple("QUEUED") }
     }
 
     private func exec() {
-        guard let transaction = self.transaction else { return self.answer { $0.error("ERR EXEC without MULTI") } }
-        self.transaction = nil
+        guard let transaction = self.state.transaction else {
+            return self.answer { $0.error("ERR EXEC without MULTI") }
+        }
+        self.state.transaction = nil
         if transaction.isBroken {
-            self.watched.removeAll()
+            self.state.unwatch()
             return self.answer { $0.error("EXECABORT Transaction discarded because of previous errors.") }
         }
         self.execute(transaction)
     }
 
     func endTransaction() {
-        self.transaction = nil
-        self.watched.removeAll()
+        self.state.transaction = nil
+        self.state.unwatch()
     }
 
     private func discard() {
-        guard self.transaction != nil else { return self.answer { $0.error("ERR DISCARD without MULTI") } }
+        guard self.state.transaction != nil else { return self.answer { $0.error("ERR DISCARD without MULTI") } }
         self.endTransaction()
         self.answer { $0.ok() }
     }
 
     private func watch(_ spec: CommandSpec, _ arguments: RedisArguments) {
-        guard self.transaction == nil else { return self.answer { $0.error("ERR WATCH inside MULTI is not allowed") } }
+        guard self.state.transaction == nil else {
+            return self.answer { $0.error("ERR WATCH inside MULTI is not allowed") }
+        }
         self.watch((1..<arguments.count).map { Array(arguments[$0]) }, spec, arguments)
     }
 
     private func unwatch() {
-        self.watched.removeAll()
+        self.state.unwatch()
         self.answer { $0.ok() }
     }
 
@@ -332,7 +338,7 @@ extension RedisConnection {
                     ? "MASTERDOWN \(Outage.fenceReason)"
                     : "MASTERDOWN this node is cut off from the other nodes: connect to another one")
         }
-        if self.version == 2, !self.subscriptions.isEmpty || !self.sentinelChannels.isEmpty {
+        if self.state.version == 2, !self.subscriptions.isEmpty || !self.sentinelChannels.isEmpty {
             return self.answer { reply in
                 reply.array(2)
                 reply.bulk("pong")
@@ -354,7 +360,7 @@ extension RedisConnection {
     }
 
     private func hello(_ arguments: RedisArguments) {
-        var version = self.version
+        var version = self.state.version
         if arguments.count > 1 {
             guard
                 let given = self.number(
@@ -372,7 +378,7 @@ extension RedisConnection {
             } else if arguments.isWord(at, "setname"), at + 1 < arguments.count {
                 let name = Array(arguments[at + 1])
                 guard Self.isName(name) else { return self.fail(Self.badName) }
-                self.name = name
+                self.state.name = name
                 at += 2
             } else {
                 return self.fail("ERR Syntax error in HELLO option '", arguments[at], "'")
@@ -383,7 +389,7 @@ extension RedisConnection {
                 "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
             )
         }
-        self.version = version
+        self.state.version = version
         let role = self.port == .sentinel ? "sentinel" : self.describeNode()?.isLeader == true ? "master" : "replica"
         self.answer { reply in
             reply.map(7)
@@ -422,13 +428,13 @@ extension RedisConnection {
 
     func select(_ index: Int64) {
         guard let space = self.space(of: index) else { return self.fail("ERR DB index is out of range") }
-        guard space == self.space || self.watched.isEmpty else {
+        guard space == self.space || self.state.watched.isEmpty else {
             return self.fail("ERR keys of another space are watched: UNWATCH first, a transaction is of one space")
         }
         guard self.permitsSelecting(space) else { return }
         self.space = space
-        self.selected = Int(index)
-        self.database = Self.databases.contains(index) ? Int(index) : 0
+        self.state.selected = Int(index)
+        self.state.database = Self.databases.contains(index) ? Int(index) : 0
         self.trackSelectedSpace()
         self.answer { $0.ok() }
     }

@@ -20,7 +20,8 @@ extension RedisConnection {
             ("databases", "\(databases)"), ("hz", "10"), ("io-threads", "1"),
             ("maxclients", "\(options.maxClients)"), ("maxmemory-clients", "0"),
             ("port", "\(self.server.port)"), ("proto-max-bulk-len", "\(RESPParser.maxBulk)"), ("protected-mode", "no"),
-            ("replica-read-only", "no"), ("requirepass", self.user == nil ? options.password ?? "" : ""), ("save", ""),
+            ("replica-read-only", "no"), ("requirepass", self.state.user == nil ? options.password ?? "" : ""),
+            ("save", ""),
             ("slave-read-only", "no"), ("tcp-backlog", "4096"), ("tcp-keepalive", "300"), ("timeout", "0"),
         ]
         let slow = [
@@ -96,7 +97,7 @@ extension RedisConnection {
                 self.fail("ERR CONFIG SET failed (possibly related to argument '\(name)') - \(reason)")
             }
             // The other settings belong to the node, and not to the selected space.
-            guard CacheSetting(rawValue: name) != nil || self.user?.login.account.isAdministrator ?? true else {
+            guard CacheSetting(rawValue: name) != nil || self.state.user?.login.account.isAdministrator ?? true else {
                 return self.refuse(.config, .command)
             }
             if let setting = CacheSetting(rawValue: name) {

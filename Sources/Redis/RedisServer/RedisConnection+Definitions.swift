@@ -16,8 +16,8 @@ extension RedisConnection {
 
     /// The first shard has made the change.
     func spreadDefinitions(then reply: [UInt8]) {
-        guard case .operation(_, let version, let isSilent, let bytes)? = self.owed.first else { return }
-        self.owed[0] = .operation(.setting, version: version, isSilent: isSilent, bytes: bytes)
+        guard case .operation(_, let version, let isSilent, let bytes)? = self.replies.owed.first else { return }
+        self.replies.replaceFirst(by: .operation(.setting, version: version, isSilent: isSilent, bytes: bytes))
         // Not within a delivery, when the node takes no other requests than its clients'.
         self.server.loop.assumeIsolated().execute {
             self.server.backend?.spreadDefinitions(of: self.space) { behind in

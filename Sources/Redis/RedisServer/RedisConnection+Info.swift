@@ -24,7 +24,7 @@ extension RedisConnection {
             [
                 "connected_clients:\(self.server.connections.count)", "maxclients:\(self.server.options.maxClients)",
                 "blocked_clients:\(self.server.waitingCount)",
-                "tracking_clients:\(self.server.connections.values.count { $0.tracking != nil })",
+                "tracking_clients:\(self.server.connections.values.count { $0.state.tracking != nil })",
                 "total_blocking_keys:\(self.server.countAwaitedKeys { _ in true })",
                 "total_blocking_keys_on_nokey:\(self.server.countAwaitedKeys { $0.isOfGroup })",
             ])
@@ -116,7 +116,7 @@ extension RedisConnection {
     private var statisticsLines: [String] {
         let (traffic, statistics) = (self.server.traffic, self.server.statistics)
         let channels = self.server.spaces.values.flatMap(\.subscribers.wanted.keys)
-        let prefixes = Set(self.server.connections.values.flatMap { $0.tracking?.prefixes ?? [] })
+        let prefixes = Set(self.server.connections.values.flatMap { $0.state.tracking?.prefixes ?? [] })
         return [
             "total_connections_received:\(traffic.connections)", "total_commands_processed:\(traffic.total.commands)",
             "instantaneous_ops_per_sec:\(traffic.perSecond.commands)",

@@ -10,11 +10,11 @@ extension RedisConnection {
         guard let subcommand = CommandTable.subcommand(of: .client, named: arguments[1]) else { return }
         switch "\(subcommand.name)" {
         case "id": self.answer { $0.integer(Int64(self.id)) }
-        case "getname": self.answer { if self.name.isEmpty { $0.null() } else { $0.bulk(self.name) } }
+        case "getname": self.answer { if self.state.name.isEmpty { $0.null() } else { $0.bulk(self.state.name) } }
         case "setname":
             let name = Array(arguments[2])
             guard Self.isName(name) else { return self.fail(Self.badName) }
-            self.name = name
+            self.state.name = name
             self.answer { $0.ok() }
         case "setinfo": self.setInfo(arguments)
         // The only capability is to follow redirects from a replica, and every node takes writes.
@@ -24,12 +24,12 @@ extension RedisConnection {
         case "kill": self.clientKill(arguments)
         case "no-evict":
             guard arguments.isWord(2, "on") || arguments.isWord(2, "off") else { return self.fail("ERR syntax error") }
-            self.noEvict = arguments.isWord(2, "on")
+            self.state.noEvict = arguments.isWord(2, "on")
             self.answer { $0.ok() }
         case "no-touch":
             guard arguments.isWord(2, "on") || arguments.isWord(2, "off") else { return self.fail("ERR syntax error") }
             guard !self.lacks(.redis74) else { return self.fail(Self.needsUpgrade) }
-            self.noTouch = arguments.isWord(2, "on")
+            self.state.noTouch = arguments.isWord(2, "on")
             self.answer { $0.ok() }
         case "tracking": self.clientTracking(arguments)
         case "trackinginfo": self.trackingInfo()
@@ -38,12 +38,12 @@ extension RedisConnection {
         case "unblock": self.clientUnblock(arguments)
         case "reply":
             if arguments.isWord(2, "on") {
-                self.replyMode = .on
+                self.state.replyMode = .on
                 self.answer { $0.ok() }
             } else if arguments.isWord(2, "off") {
-                self.replyMode = .off
+                self.state.replyMode = .off
             } else if arguments.isWord(2, "skip") {
-                if self.replyMode != .off { self.replyMode = .skipNext }
+                if self.state.replyMode != .off { self.state.replyMode = .skipNext }
             } else {
                 self.fail("ERR syntax error")
             }
@@ -61,7 +61,7 @@ extension RedisConnection {
             return self.fail(
                 "ERR \(isName ? "lib-name" : "lib-ver") cannot contain spaces, newlines or special characters.")
         }
-        if isName { self.library.name = value } else { self.library.version = value }
+        if isName { self.state.library.name = value } else { self.state.library.version = value }
         self.answer { $0.ok() }
     }
 
@@ -69,19 +69,19 @@ extension RedisConnection {
     var description: String {
         let now = NIODeadline.now()
         func seconds(_ since: NIODeadline) -> Int64 { (now - since).nanoseconds / 1_000_000_000 }
-        let name = String(decoding: self.name, as: UTF8.self)
-        let queued = self.transaction?.commands.count ?? self.executing
+        let name = String(decoding: self.state.name, as: UTF8.self)
+        let queued = self.state.transaction?.commands.count ?? self.executing
         let flags =
-            (queued == nil ? "" : "x") + (self.noEvict ? "e" : "") + (self.subscriptions.isEmpty ? "" : "P")
-            + self.trackingFlags + (self.noTouch ? "T" : "")
-        let library = [self.library.name, self.library.version].map { String(decoding: $0, as: UTF8.self) }
+            (queued == nil ? "" : "x") + (self.state.noEvict ? "e" : "") + (self.subscriptions.isEmpty ? "" : "P")
+            + self.trackingFlags + (self.state.noTouch ? "T" : "")
+        let library = [self.state.library.name, self.state.library.version].map { String(decoding: $0, as: UTF8.self) }
         let unsent = self.unsentBytes
         return "id=\(self.id) addr=\(self.remoteAddress) laddr=\(self.localAddress) fd=-1 name=\(name) "
             + "age=\(seconds(self.openedAt)) idle=\(seconds(self.lastCommandAt)) flags=\(flags.isEmpty ? "N" : flags) "
-            + "db=\(self.selected) sub=\(self.subscriptionCount(.channel)) "
+            + "db=\(self.state.selected) sub=\(self.subscriptionCount(.channel)) "
             + "psub=\(self.subscriptionCount(.pattern)) ssub=\(self.subscriptionCount(.shard)) multi=\(queued ?? -1) qbuf=0 qbuf-free=0 argv-mem=0 "
-            + "multi-mem=\(self.transaction?.bytes ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(unsent) tot-mem=\(unsent) "
-            + "events=r cmd=\(self.lastCommand) user=\(self.userName) redir=\(self.redirectNumber) resp=\(self.version) "
+            + "multi-mem=\(self.state.transaction?.bytes ?? 0) rbs=0 rbp=0 obl=0 oll=0 omem=\(unsent) tot-mem=\(unsent) "
+            + "events=r cmd=\(self.lastCommand) user=\(self.userName) redir=\(self.redirectNumber) resp=\(self.state.version) "
             + "lib-name=\(library[0]) lib-ver=\(library[1])"
     }
 

@@ -52,7 +52,8 @@ extension RedisServer {
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
         let microseconds = "\(1_000_000 + now.tv_nsec / 1000)".dropFirst()
-        var line = Array("+\(now.tv_sec).\(microseconds) [\(connection.selected) \(connection.remoteAddress)]".utf8)
+        var line = Array(
+            "+\(now.tv_sec).\(microseconds) [\(connection.state.selected) \(connection.remoteAddress)]".utf8)
         for at in 0..<arguments.count {
             line += " \"".utf8
             for byte in arguments[at] { Self.quote(byte, into: &line) }

@@ -12,8 +12,8 @@ extension RedisConnection {
     /// Sends a command to the node, in canonical form.
     func submit(_ spec: CommandSpec, _ arguments: RedisArguments, purpose: Purpose = .command) {
         self.scratch.removeAll(keepingCapacity: true)
-        self.encode(spec.id, arguments, database: self.database, into: &self.scratch)
-        if self.noTouch, spec.kind == .read { CommandCoding.markAsNoTouch(&self.scratch) }
+        self.encode(spec.id, arguments, database: self.state.database, into: &self.scratch)
+        if self.state.noTouch, spec.kind == .read { CommandCoding.markAsNoTouch(&self.scratch) }
         #if PLANT_EARLY_REPLY
             if spec.id == .append {
                 // The planted bug: a write is acknowledged before it is replicated.
@@ -28,8 +28,8 @@ extension RedisConnection {
         guard self.server.backend != nil else { return self.answer { $0.error("ERR the node is stopping") } }
         self.isBlocked = purpose != .command
         self.owe(purpose, for: command)
-        if self.tracking != nil, space == nil { self.track(command, purpose) }
-        if self.hasGivenUp, kind == .write {
+        if self.state.tracking != nil, space == nil { self.track(command, purpose) }
+        if self.intake.hasGivenUp, kind == .write {
             return self.refuse(Self.tooLate, command)
         }
         if self.refusesStill {
@@ -49,7 +49,7 @@ extension RedisConnection {
         if RequestWatch.hasBans, let reason = self.ban(on: command, in: space) {
             return self.refuse(saying: "ERR \(reason)", command)
         }
-        switch backend.submit(kind, command, from: self.id, to: space, mayWait: !self.isInputEnded) {
+        switch backend.submit(kind, command, from: self.id, to: space, mayWait: !self.intake.isEnded) {
         case .success(.accepted): break
         case .success(.queued): self.postpone(PostponedRequest(work: .queued(command)))
         case .failure(let refusal): self.refuse(refusal, command)
@@ -97,13 +97,13 @@ extension RedisConnection {
 
     /// The reply that is owed first comes when a key has elements.
     var waitsForElements: Bool {
-        if case .operation(.blocking, _, _, _)? = self.owed.first { true } else { false }
+        if case .operation(.blocking, _, _, _)? = self.replies.owed.first { true } else { false }
     }
 
     /// A command that may have to wait for elements.
     func submitWaiting(_ spec: CommandSpec, _ arguments: RedisArguments) {
         var command: [UInt8] = []
-        arguments.encode(spec.id, database: self.database, into: &command)
+        arguments.encode(spec.id, database: self.state.database, into: &command)
         let kind: RequestKind = spec.kind == .read ? .read : .write
         let waits = self.server.noteWaiting(self, kind, command)
         self.submit(kind, command, waits ? .blocking : .command)
@@ -141,22 +141,22 @@ extension RedisConnection {
         let asked = if case .trial = purpose { self.onTrial } else { command }
         asked.withUnsafeBytes { bytes in
             let change = purpose == .definition ? CommandReader(bytes)?.remainingArguments.last : nil
-            self.timed.append(change ?? bytes, to: self.space, arrival: self.lastCommandAt)
+            self.replies.timed.append(change ?? bytes, to: self.space, arrival: self.lastCommandAt)
         }
         self.invalidations.noteAsked(isOpenEnded: purpose == .blocking || command.isEmpty)
         self.isChangingRouting = false
-        self.burst = self.owed.isEmpty ? 1 : self.burst + 1
         self.noteAsked(1, bytes: bytes)
-        self.owed.append(
+        self.replies.owe(
             .operation(
-                purpose, version: self.version, isSilent: self.replyMode == .off || self.replyMode == .skip,
+                purpose, version: self.state.version,
+                isSilent: self.state.replyMode == .off || self.state.replyMode == .skip,
                 bytes: bytes))
     }
 
     func refuse(_ text: StaticString, _ command: [UInt8]) { self.refuse(saying: "\(text)", command) }
 
     private func refuse(saying text: String, _ command: [UInt8]) {
-        self.owed.removeLast()
+        self.replies.withdrawLast()
         self.invalidations.noteRefused()
         // Never within the reply of a transaction, whose local commands submit nothing.
         self.sendInvalidations()
@@ -170,8 +170,7 @@ extension RedisConnection {
     }
 
     func watch(_ keys: [[UInt8]], _ spec: CommandSpec, _ arguments: RedisArguments) {
-        if self.watched.isEmpty { self.watchedBytes = 0 }
-        guard keys.reduce(self.watchedBytes, { $0 + $1.count + 16 }) <= Self.maxWatchedBytes else {
+        guard keys.reduce(self.state.watchedBytes, { $0 + $1.count + 16 }) <= Self.maxWatchedBytes else {
             return self.answer { $0.error("ERR too many keys are watched") }
         }
         self.watching = keys
@@ -179,10 +178,10 @@ extension RedisConnection {
     }
 
     /// EXEC as one request; see `Transactions.swift` of the cache.
-    func execute(_ transaction: Transaction) {
+    func execute(_ transaction: ClientState.Transaction) {
         var operations: [[UInt8]] = []
         for case .operation(let operation) in transaction.commands { operations.append(operation) }
-        if operations.isEmpty, self.watched.isEmpty {
+        if operations.isEmpty, self.state.watched.isEmpty {
             self.answer { $0.array(transaction.commands.count) }
             for case .local(let spec, let words) in transaction.commands {
                 self.runQueued(spec, words, of: transaction.commands.count)
@@ -191,9 +190,9 @@ extension RedisConnection {
         }
         var command: [UInt8] = []
         command.reserveCapacity(transaction.bytes + 64)
-        CommandCoding.begin(.exec, argumentCount: 1 + self.watched.count + operations.count, into: &command)
-        withUnsafeBytes(of: UInt32(self.watched.count).littleEndian) { CommandCoding.append($0, into: &command) }
-        for watch in self.watched {
+        CommandCoding.begin(.exec, argumentCount: 1 + self.state.watched.count + operations.count, into: &command)
+        withUnsafeBytes(of: UInt32(self.state.watched.count).littleEndian) { CommandCoding.append($0, into: &command) }
+        for watch in self.state.watched {
             var bytes: [UInt8] = []
             withUnsafeBytes(of: watch.value.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
             bytes.append(contentsOf: watch.key.key)
@@ -201,8 +200,9 @@ extension RedisConnection {
         }
         for operation in operations { operation.withUnsafeBytes { CommandCoding.append($0, into: &command) } }
         // A client that was just woken may be changing a watched key. The log keeps their order.
-        let mayOvertake = !self.watched.isEmpty && self.server.spaces[self.space]?.waiting.clients.isEmpty == false
-        self.watched.removeAll()
+        let mayOvertake =
+            !self.state.watched.isEmpty && self.server.spaces[self.space]?.waiting.clients.isEmpty == false
+        self.state.unwatch()
         let isRead =
             !mayOvertake && command.withUnsafeBytes(CommandTable.onlyReads)
             && self.server.backend?.supports(.readTransactions) == true
@@ -224,31 +224,35 @@ extension RedisConnection {
     /// After all that was asked before; what comes after waits.
     func begin(_ change: SubscriptionChange) {
         self.isBlocked = true
-        if self.owed.isEmpty { self.server.change(change, of: self) } else { self.owed.append(.subscription(change)) }
+        if self.replies.owed.isEmpty {
+            self.server.change(change, of: self)
+        } else {
+            self.replies.owe(.subscription(change))
+        }
     }
 
     /// It took effect, or did not; `body` makes the answer.
     func end(_ body: (inout ReplyBuffer) -> Void) {
         self.isBlocked = false
         self.answer(body)
-        if self.isPaused { self.resume() }
+        if self.intake.isPaused { self.resume() }
     }
 
     /// What was not asked for, in the protocol that the client speaks. Between replies, never within one.
     func push(_ bytes: [UInt8]) {
-        self.output.writeBytes(bytes)
+        self.replies.output.writeBytes(bytes)
         self.markDirty()
-        if self.output.readableBytes > Self.flushBytes { self.flush() }
+        if self.replies.output.readableBytes > Self.flushBytes { self.flush() }
     }
 
     /// Its reply does not pass through the core's order of this client's replies, so it runs alone: after the earlier requests,
     /// and before the later ones.
     func administer(_ arguments: [[UInt8]]) {
         guard let backend = self.server.backend else { return self.answer { $0.error("ERR the node is stopping") } }
-        guard !self.hasGivenUp else { return self.answer { $0.error(Self.tooLate) } }
+        guard !self.intake.hasGivenUp else { return self.answer { $0.error(Self.tooLate) } }
         self.isBlocked = true
         self.owe(.administration)
-        if self.owed.count == 1 {
+        if self.replies.owed.count == 1 {
             backend.administer(arguments, from: self.id)
         } else {
             self.waitingAdministration = arguments
@@ -257,7 +261,8 @@ extension RedisConnection {
 
     /// Called while a turn's replies are delivered, when the node takes no administration: so it starts after that turn.
     func startWaitingAdministration() {
-        guard case .operation(.administration, _, _, _)? = self.owed.first, let arguments = self.waitingAdministration
+        guard case .operation(.administration, _, _, _)? = self.replies.owed.first,
+            let arguments = self.waitingAdministration
         else { return }
         self.waitingAdministration = nil
         self.server.loop.assumeIsolated().execute { self.server.backend?.administer(arguments, from: self.id) }

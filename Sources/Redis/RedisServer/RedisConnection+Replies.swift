@@ -9,37 +9,35 @@ import Replication
 extension RedisConnection {
     /// The reply of the oldest operation under way.
     func deliver(_ reply: UnsafeRawBufferPointer) {
-        guard case .operation(let purpose, let version, let isSilent, let bytes)? = self.owed.first else { return }
+        guard case .operation(let purpose, let version, let isSilent, let bytes)? = self.replies.owed.first else {
+            return
+        }
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
         if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
         if purpose == .definition, reply.first != 0x2d { return self.spreadDefinitions(then: Array(reply)) }
-        self.owed.removeFirst()
+        self.replies.answered(bytes: reply.count)
         self.measureReply(hasFailed: reply.first == 0x2d)
         self.noteAsked(-1, bytes: -bytes)
         if purpose != .command { self.isBlocked = false }
         self.server.statistics.replied(reply)
-        self.largestReply = max(self.largestReply, reply.count)
-        self.meanReply = (self.meanReply * 7 + reply.count) / 8
-        // Fast: each time that a pipeline waits for the window may cost a sync.
-        self.reach = min(self.reach + 7, Self.maxOwed)
         switch purpose {
         case .blocking where reply.first == 0x2d && self.server.discovery.hangsUpOnWorkers(of: self.space):
             if !self.isClosing { self.closeAfterReplies() }
         case .durability where reply.first == UInt8(ascii: ":"):
             if isSilent { break }
             // What is acknowledged is on a disk, which stands for the master's.
-            self.output.writeStaticString("*2\r\n:1\r\n")
-            self.output.writeBytes(reply)
+            self.replies.output.writeStaticString("*2\r\n:1\r\n")
+            self.replies.output.writeBytes(reply)
         case .command, .setting, .definition, .durability, .blocking, .trial, .administration:
             if isSilent { break }
-            if reply.first == 0x2d, self.burst == 1, reply.starts(with: Self.nothingDone), self.failsAsAWhole {
+            if reply.first == 0x2d, self.replies.burst == 1, reply.starts(with: Self.nothingDone), self.failsAsAWhole {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it
                 // is only for a request that was alone.
                 self.beginRefusing()
-                self.output.writeStaticString("-LOADING ")
-                self.output.writeBytes(reply.dropFirst())
+                self.replies.output.writeStaticString("-LOADING ")
+                self.replies.output.writeBytes(reply.dropFirst())
             } else {
-                ReplyConversion.append(reply, version: version, to: &self.output)
+                ReplyConversion.append(reply, version: version, to: &self.replies.output)
             }
         case .watch:
             self.watched(reply, version: version, isSilent: isSilent)
@@ -47,34 +45,29 @@ extension RedisConnection {
             self.executed(reply, version: version, isSilent: isSilent)
         case .selection(let index):
             if reply.isEmpty {
-                let mode = self.replyMode
-                if isSilent { self.replyMode = .off }
+                let mode = self.state.replyMode
+                if isSilent { self.state.replyMode = .off }
                 self.select(index)
-                self.replyMode = mode
+                self.state.replyMode = mode
             } else if !isSilent {
-                ReplyConversion.append(reply, version: version, to: &self.output)
+                ReplyConversion.append(reply, version: version, to: &self.replies.output)
             }
         }
         self.markDirty()
         self.sendInvalidations(after: purpose)
-        while let next = self.owed.first {
-            if case .operation = next { break }
-            self.owed.removeFirst()
+        while let next = self.replies.takeReady() {
             switch next {
             case .operation: break
             case .subscription(let change): return self.server.change(change, of: self)
-            case .local(let bytes):
-                self.owedBytes -= bytes.count
-                self.output.writeBytes(bytes)
+            case .local(let bytes): self.replies.output.writeBytes(bytes)
             case .close: return self.finish()
             }
         }
         if self.waitingAdministration != nil { self.startWaitingAdministration() }
-        if self.isPaused, self.waitsForElements {
+        if self.intake.isPaused, self.waitsForElements {
             // What was asked before is answered: from now on its end is to be seen.
-            self.isPaused = false
-            _ = self.context?.channel.setOption(.autoRead, value: true)
-        } else if self.isPaused {
+            self.intake.setPaused(false, in: self.context)
+        } else if self.intake.isPaused {
             self.resume()
         } else if purpose == .blocking {
             // What came in meanwhile.
@@ -92,18 +85,16 @@ extension RedisConnection {
         let keys = self.watching
         self.watching = []
         guard let state = WatchReply(reply) else {
-            if !isSilent { ReplyConversion.append(reply, version: version, to: &self.output) }
+            if !isSilent { ReplyConversion.append(reply, version: version, to: &self.replies.output) }
             return
         }
         let marksAbsence = self.server.backend?.supportsEviction ?? false
         for (at, key) in keys.enumerated() {
-            let watch = WatchedKey(database: self.database, key: key)
-            guard self.watched[watch] == nil else { continue }
-            self.watched[watch] = WatchMark(
-                database: self.database, index: state.index, wasAbsent: marksAbsence && state.wasAbsent(at))
-            self.watchedBytes += key.count + 16
+            let mark = WatchMark(
+                database: self.state.database, index: state.index, wasAbsent: marksAbsence && state.wasAbsent(at))
+            self.state.watch(key, from: mark)
         }
-        if !isSilent { self.output.writeStaticString("+OK\r\n") }
+        if !isSilent { self.replies.output.writeStaticString("+OK\r\n") }
     }
 
     /// A transaction with local commands took effect, or not: nothing else is owed, since input was blocked.
@@ -115,10 +106,10 @@ extension RedisConnection {
         var head = ReplyBuffer()
         head.array(operations)
         guard reply.count >= head.bytes.count, reply.prefix(head.bytes.count).elementsEqual(head.bytes) else {
-            if !isSilent { ReplyConversion.append(reply, version: version, to: &self.output) }
+            if !isSilent { ReplyConversion.append(reply, version: version, to: &self.replies.output) }
             return
         }
-        if !isSilent { self.output.writeString("*\(queued.count)\r\n") }
+        if !isSilent { self.replies.output.writeString("*\(queued.count)\r\n") }
         var offset = head.bytes.count
         for command in queued {
             switch command {
@@ -126,7 +117,8 @@ extension RedisConnection {
                 let end = ReplyConversion.end(of: reply, from: offset)
                 if !isSilent {
                     ReplyConversion.append(
-                        UnsafeRawBufferPointer(rebasing: reply[offset..<end]), version: self.version, to: &self.output)
+                        UnsafeRawBufferPointer(rebasing: reply[offset..<end]), version: self.state.version,
+                        to: &self.replies.output)
                 }
                 offset = end
             case .local(let spec, let words):
@@ -153,29 +145,28 @@ extension RedisConnection {
         body(&self.local)
         self.local.bytes.withUnsafeBytes { self.server.statistics.replied($0) }
         // What confirms a subscription is pushed, and no reply.
-        if self.replyMode == .off || self.replyMode == .skip, self.local.bytes.first != UInt8(ascii: ">") { return }
-        if self.owed.isEmpty {
-            self.local.bytes.withUnsafeBytes { ReplyConversion.append($0, version: self.version, to: &self.output) }
+        if self.state.replyMode == .off || self.state.replyMode == .skip, self.local.bytes.first != UInt8(ascii: ">") {
+            return
+        }
+        if self.replies.owed.isEmpty {
+            self.local.bytes.withUnsafeBytes {
+                ReplyConversion.append($0, version: self.state.version, to: &self.replies.output)
+            }
             self.markDirty()
         } else {
             var buffer = ByteBuffer()
-            self.local.bytes.withUnsafeBytes { ReplyConversion.append($0, version: self.version, to: &buffer) }
-            self.oweLocal(Array(buffer.readableBytesView))
+            self.local.bytes.withUnsafeBytes { ReplyConversion.append($0, version: self.state.version, to: &buffer) }
+            self.replies.owe(.local(Array(buffer.readableBytesView)))
         }
     }
 
     func write(_ bytes: [UInt8]) {
-        if self.owed.isEmpty {
-            self.output.writeBytes(bytes)
+        if self.replies.owed.isEmpty {
+            self.replies.output.writeBytes(bytes)
             self.markDirty()
         } else {
-            self.oweLocal(bytes)
+            self.replies.owe(.local(bytes))
         }
-    }
-
-    private func oweLocal(_ bytes: [UInt8]) {
-        self.owed.append(.local(bytes))
-        self.owedBytes += bytes.count
     }
 
     /// The server stops.
@@ -188,7 +179,7 @@ extension RedisConnection {
     /// After all that is owed.
     func closeAfterReplies() {
         self.isClosing = true
-        if self.owed.isEmpty { self.finish() } else { self.owed.append(.close) }
+        if self.replies.owed.isEmpty { self.finish() } else { self.replies.owe(.close) }
     }
 
     private func finish() {
@@ -201,7 +192,7 @@ extension RedisConnection {
 
     private func linger() {
         guard let context = self.context else { return }
-        guard !self.isInputEnded else { return self.close() }
+        guard !self.intake.isEnded else { return self.close() }
         self.isLingering = true
         context.close(mode: .output, promise: nil)
         _ = context.channel.setOption(.autoRead, value: true)
@@ -230,24 +221,24 @@ extension RedisConnection {
 
     func flush() {
         self.isDirty = false
-        guard let context = self.context, self.output.readableBytes > 0 else { return }
+        guard let context = self.context, self.replies.output.readableBytes > 0 else { return }
         // A client may send a pipeline and close at once. A reply would reset the connection, and what waits behind a trial with it.
-        if self.output.readableBytes <= Self.flushBytes, case .operation(.trial, _, _, _)? = self.owed.last { return }
-        self.server.traffic.total.outputBytes += UInt64(self.output.readableBytes)
-        if let writer = self.writer {
-            writer.write(self.output)
-        } else {
-            context.writeAndFlush(self.wrapOutboundOut(self.output), promise: nil)
+        if self.replies.output.readableBytes <= Self.flushBytes,
+            case .operation(.trial, _, _, _)? = self.replies.owed.last
+        {
+            return
         }
-        // A new buffer where the old one is still being sent; the same where the kernel has taken it.
-        if self.output.capacity > 1 << 16 { self.output = ByteBuffer() } else { self.output.clear() }
+        self.server.traffic.total.outputBytes += UInt64(self.replies.output.readableBytes)
+        if let writer = self.writer {
+            writer.write(self.replies.output)
+        } else {
+            context.writeAndFlush(self.wrapOutboundOut(self.replies.output), promise: nil)
+        }
         let unsent = self.unsentBytes
-        self.unsent = unsent
+        self.replies.flushed(unsent: unsent)
         self.noteHeldBytes()
-        if unsent == 0 { self.largestReply = 0 }
-        // One reply may be as large as it is.
         if !self.subscriptions.isEmpty, unsent > Subscribers.maxUnsentBytes { return self.endSlowSubscriber(unsent) }
-        guard unsent > self.server.options.outputLimit, unsent > 2 * self.largestReply, !self.isClosing else { return }
+        guard self.replies.isUnread(beyond: self.server.options.outputLimit), !self.isClosing else { return }
         self.server.logger.warning(
             "a client does not read its replies: its connection is closed",
             metadata: ["client": "\(self.remoteAddress)", "unsent": "\(unsent)"])
@@ -256,8 +247,8 @@ extension RedisConnection {
 
     /// Looks again at what the client has taken meanwhile.
     func refreshHeldBytes() {
-        guard self.unsent > 0 else { return }
-        self.unsent = self.unsentBytes
+        guard self.replies.unsent > 0 else { return }
+        self.replies.unsent = self.unsentBytes
         self.noteHeldBytes()
     }
 
@@ -270,17 +261,10 @@ extension RedisConnection {
     /// Everything of the session goes (RESET).
     func reset() {
         self.server.unsubscribe(self)
-        self.transaction = nil
-        self.watched.removeAll()
         self.endTracking()
-        self.noTouch = false
         self.become(nil)
         self.space = .default
-        self.selected = 0
-        self.database = 0
-        self.version = 2
-        self.name = []
-        self.replyMode = .on
+        self.state.reset()
         self.redirection.readsAnywhere = false
         self.isAuthenticated = self.server.options.password == nil
     }

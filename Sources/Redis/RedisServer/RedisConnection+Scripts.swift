@@ -17,11 +17,11 @@ extension RedisConnection {
         var hasher = Hasher()
         hasher.combine(bytes: arguments[1])
         let script = hasher.finalize()
-        guard !self.server.clients(besides: self).triedScripts.contains(script), !self.hasGivenUp else {
+        guard !self.server.clients(besides: self).triedScripts.contains(script), !self.intake.hasGivenUp else {
             return self.submit(spec, arguments)
         }
         self.onTrial = []
-        self.encode(spec.id, arguments, database: self.database, into: &self.onTrial)
+        self.encode(spec.id, arguments, database: self.state.database, into: &self.onTrial)
         self.submit(.read, CommandCoding.encode(.trial, [self.onTrial]), .trial(script))
     }
 
@@ -38,9 +38,11 @@ extension RedisConnection {
         clients.triedScripts.insert(script)
         // Not within a delivery: replies keep their order.
         context.eventLoop.assumeIsolated().execute {
-            guard self.context != nil, case .operation(_, let version, let isSilent, let bytes)? = self.owed.first
+            guard self.context != nil,
+                case .operation(_, let version, let isSilent, let bytes)? = self.replies.owed.first
             else { return }
-            self.owed[0] = .operation(.command, version: version, isSilent: isSilent, bytes: command.count)
+            self.replies.replaceFirst(
+                by: .operation(.command, version: version, isSilent: isSilent, bytes: command.count))
             self.noteAsked(0, bytes: command.count - bytes)
             self.isBlocked = false
             guard !self.isClosing else {
@@ -64,7 +66,7 @@ extension RedisConnection {
                 return self.submit(spec, arguments)
             }
             var change: [UInt8] = []
-            arguments.encode(spec.id, database: self.database, into: &change)
+            arguments.encode(spec.id, database: self.state.database, into: &change)
             return self.submitDefinition(change, .command)
         }
         if script.isFunction != isFunction {

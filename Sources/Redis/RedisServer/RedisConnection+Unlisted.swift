@@ -7,7 +7,7 @@ extension RedisConnection {
     }
 
     func runUnlisted(_ arguments: RedisArguments) {
-        guard self.version == 3 || self.subscriptions.isEmpty, arguments[0].count <= 16,
+        guard self.state.version == 3 || self.subscriptions.isEmpty, arguments[0].count <= 16,
             let command = Unlisted(rawValue: arguments.text(0).lowercased()),
             command != .asking || self.port == .cluster
         else { return self.unknown(arguments) }
@@ -16,7 +16,7 @@ extension RedisConnection {
         }
         guard arguments.count == (command == .module ? 2 : 1) else { return self.failArity(command.rawValue) }
         guard self.isAuthenticated else { return self.fail("NOAUTH Authentication required.") }
-        guard self.transaction == nil else {
+        guard self.state.transaction == nil else {
             return self.fail("ERR '\(command.rawValue)' is not supported within a transaction")
         }
         switch command {

@@ -69,7 +69,7 @@ extension RedisConnection {
     func copyOut() {
         // A replica of Redis's would come again as soon as it has all.
         guard self.copying.takesMark, self.copying.isFileOnly else { return self.fail(Self.isNoMaster) }
-        guard self.executing == nil, self.owed.isEmpty, let backend = self.server.backend, let context else {
+        guard self.executing == nil, self.replies.owed.isEmpty, let backend = self.server.backend, let context else {
             return self.fail("ERR SYNC has to come alone")
         }
         var group = self.space

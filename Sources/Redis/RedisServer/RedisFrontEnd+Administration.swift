@@ -13,7 +13,8 @@ extension RedisFrontEnd {
         // Without its connection nobody can tell whose request it is.
         guard let client = self.server.connections[connection] else { return }
         let isACL = "\(client.lastCommand)".hasPrefix("acl|")
-        self.node.admin.handle(request, as: AdminCaller(client.user?.login, address: client.remoteHost)) { outcome in
+        self.node.admin.handle(request, as: AdminCaller(client.state.user?.login, address: client.remoteHost)) {
+            outcome in
             if isACL, case .success(.users(let list)) = outcome {
                 return self.send(to: connection) { reply in
                     if case .user(.remove) = request { reply.integer(Int64(list.users.count)) } else { reply.ok() }

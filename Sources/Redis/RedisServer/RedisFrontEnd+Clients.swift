@@ -8,7 +8,7 @@ extension RedisFrontEnd: CountingServer {
     var clientsByUser: [String: Int] {
         var counts: [String: Int] = [:]
         for connection in self.server.connections.values where connection.isAuthenticated {
-            counts[connection.user?.name ?? Account.defaultName, default: 0] += 1
+            counts[connection.state.user?.name ?? Account.defaultName, default: 0] += 1
         }
         return counts
     }

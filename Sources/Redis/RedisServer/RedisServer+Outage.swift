@@ -10,13 +10,16 @@ extension RedisServer {
         let now = NIODeadline.now()
         for connection in self.connections.values where !connection.isClosing {
             let isListening = connection.subscriptions.contains { self.outage.affects($0.space) }
-            let isTracking = connection.tracking?.spaces.contains { $0.value && self.outage.affects($0.key) } ?? false
+            let isTracking =
+                connection.state.tracking?.spaces.contains { $0.value && self.outage.affects($0.key) } ?? false
             guard isListening || isTracking || connection.usedSpace.map(self.outage.affects) ?? false else { continue }
             _ = self.unblock(connection.id, .cutOff)
             // A pipeline that never pauses is cut short: what it has sent beyond that was never run.
             let deadline = connection.turnedAwayBy ?? now + .seconds(1)
             connection.turnedAwayBy = deadline
-            guard connection.owed.isEmpty && connection.input.readableBytes == 0 || now >= deadline else { continue }
+            guard connection.replies.owed.isEmpty && connection.intake.heldBytes == 0 || now >= deadline else {
+                continue
+            }
             connection.closeAfterReplies()
         }
     }

@@ -35,7 +35,7 @@ struct SlowLog {
             Entry(
                 id: self.nextID, at: Int64(Glibc.time(nil)), microseconds: Int64(clamping: microseconds),
                 command: command,
-                address: connection.remoteAddress, name: connection.name))
+                address: connection.remoteAddress, name: connection.state.name))
         self.nextID += 1
         self.trim()
     }

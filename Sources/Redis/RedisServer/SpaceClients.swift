@@ -31,7 +31,8 @@ extension RedisServer {
     func clients(besides connection: RedisConnection) -> SpaceClients {
         if let clients = self.spaces[connection.space] { return clients }
         let clients = SpaceClients(
-            space: connection.space, firstDatabase: connection.selected - connection.database, speaker: self.nextID())
+            space: connection.space, firstDatabase: connection.state.selected - connection.state.database,
+            speaker: self.nextID())
         self.spaces[connection.space] = clients
         self.speakers[clients.speaker] = clients
         return clients
@@ -117,7 +118,7 @@ extension RedisServer {
             self.spaceDropped(clients.space)
         }
         for connection in self.connections.values
-        where !connection.isClosing && isOutdated(connection.space, connection.selected) {
+        where !connection.isClosing && isOutdated(connection.space, connection.state.selected) {
             connection.closeAfterReplies()
         }
         // Rights were resolved by the spaces' names.

@@ -242,7 +242,7 @@ extension RedisServer {
         older[0] = 0x2a
         for id in listeners {
             guard let connection = self.connections[id], hears(connection) else { continue }
-            connection.push(connection.version == 2 ? older : newer)
+            connection.push(connection.state.version == 2 ? older : newer)
         }
     }
 }

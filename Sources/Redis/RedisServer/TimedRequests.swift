@@ -86,20 +86,20 @@ struct TimedRequests {
 extension RedisConnection {
     /// The oldest request has its reply.
     func measureReply(hasFailed: Bool) {
-        guard let request = self.timed.first else { return }
-        defer { self.timed.removeFirst() }
+        guard let request = self.replies.timed.first else { return }
+        defer { self.replies.timed.removeFirst() }
         guard let id = request.id, let waited = self.count(request, hasFailed: hasFailed) else { return }
-        if CommandTable.hasSubcommands(id), let subcommand = self.timed.firstArguments.shown.first {
+        if CommandTable.hasSubcommands(id), let subcommand = self.replies.timed.firstArguments.shown.first {
             subcommand.withUnsafeBytes { self.server.waits.note(id, $0, waited, hasFailed: hasFailed) }
         } else {
             self.server.waits.note(id, nil, waited, hasFailed: hasFailed)
         }
         guard let slow = self.server.statistics.slowFrom, waited >= slow else { return }
-        self.server.slowLog.add(.request(id, self.timed.firstArguments), microseconds: waited / 1000, of: self)
+        self.server.slowLog.add(.request(id, self.replies.timed.firstArguments), microseconds: waited / 1000, of: self)
     }
 
     /// The node has refused the newest request.
-    func measureRefusal() { _ = self.count(self.timed.removeLast(), hasFailed: true) }
+    func measureRefusal() { _ = self.count(self.replies.timed.removeLast(), hasFailed: true) }
 
     /// - Returns: the nanoseconds that the client waited, unless waiting is the command's purpose.
     private func count(_ request: TimedRequests.Request, hasFailed: Bool) -> UInt64? {

@@ -19,7 +19,8 @@ struct DenialLog {
 
     mutating func add(reason: String, object: String, user: String, of connection: RedisConnection) {
         var entry = Entry(
-            reason: reason, context: connection.transaction == nil ? "toplevel" : "multi", object: object, user: user,
+            reason: reason, context: connection.state.transaction == nil ? "toplevel" : "multi", object: object,
+            user: user,
             client: connection.description)
         let known = self.entries.firstIndex {
             ($0.reason, $0.context, $0.object, $0.user) == (reason, entry.context, object, user)

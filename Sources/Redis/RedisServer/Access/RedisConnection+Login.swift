@@ -16,7 +16,7 @@ extension RedisConnection {
         case undecided
     }
 
-    var userName: String { self.user?.name ?? Account.defaultName }
+    var userName: String { self.state.user?.name ?? Account.defaultName }
     var remoteHost: String {
         String(self.remoteAddress.dropLast(self.remoteAddress.reversed().prefix { $0 != ":" }.count + 1))
     }
@@ -43,7 +43,7 @@ extension RedisConnection {
     /// Answers with an error if it returns false.
     func logIn(_ name: UnsafeRawBufferPointer?, _ password: UnsafeRawBufferPointer) -> Bool {
         // A transaction's logins are not slowed down, so a user could guess passwords there.
-        guard self.executing == nil || self.user == nil else {
+        guard self.executing == nil || self.state.user == nil else {
             self.fail("ERR AUTH is not supported within a transaction")
             return false
         }
@@ -78,18 +78,18 @@ extension RedisConnection {
 
     /// What the former user listened to ends, since a revocation would no longer find this connection.
     func become(_ login: Login?) {
-        if let former = self.user, former.login.credential != login?.credential {
+        if let former = self.state.user, former.login.credential != login?.credential {
             self.server.unsubscribe(self)
             self.server.monitors.remove(self.id)
         }
-        self.user = login.map { self.server.user($0, in: self.space) }
+        self.state.user = login.map { self.server.user($0, in: self.space) }
     }
 
     /// An administrator who has changed its own account still gets the reply, which may hold its new password.
     func revoke() {
         self.server.unsubscribe(self)
         self.server.monitors.remove(self.id)
-        guard case .operation(.administration, _, _, _)? = self.owed.first else { return self.cutOff() }
+        guard case .operation(.administration, _, _, _)? = self.replies.owed.first else { return self.cutOff() }
         if !self.isClosing { self.closeAfterReplies() }
     }
 

@@ -45,7 +45,9 @@ extension RedisConnection {
     func permitsSelecting(_ space: GroupID) -> Bool {
         let name = self.server.name(of: space)
         // Pools select database 0 when they take a connection back.
-        guard let user = self.user, space != .default, !user.login.account.has(.read, in: name) else { return true }
+        guard let user = self.state.user, space != .default, !user.login.account.has(.read, in: name) else {
+            return true
+        }
         self.server.denials.add(reason: "command", object: "select", user: user.name, of: self)
         self.fail("NOPERM this user has no permissions in the space '\(name)'")
         return false
@@ -55,6 +57,6 @@ extension RedisConnection {
     @inline(__always)
     func encode(_ id: CommandID, _ arguments: RedisArguments, database: Int, into out: inout [UInt8]) {
         arguments.encode(id, database: database, into: &out)
-        if id.isScript, let user = self.user { out += user.scriptTrailer }
+        if id.isScript, let user = self.state.user { out += user.scriptTrailer }
     }
 }

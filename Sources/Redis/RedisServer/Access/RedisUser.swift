@@ -48,9 +48,9 @@ extension RedisServer {
     /// Ends the connections of users who lost a right or their password, and gives the others their new rights.
     func followAccounts() {
         for connection in self.connections.values {
-            guard let login = connection.user?.login else { continue }
+            guard let login = connection.state.user?.login else { continue }
             if let renewed = self.options.authenticator.renewed(login) {
-                if renewed != login { connection.user = self.user(renewed, in: connection.space) }
+                if renewed != login { connection.state.user = self.user(renewed, in: connection.space) }
             } else {
                 connection.revoke()
             }

@@ -24,7 +24,7 @@ extension RedisConnection {
     func hold(
         _ arguments: RedisArguments, until isReady: @escaping () -> Bool, answer: @escaping (RedisArguments) -> Void
     ) {
-        guard self.executing == nil, self.replyMode == .on, !isReady() else { return answer(arguments) }
+        guard self.executing == nil, self.state.replyMode == .on, !isReady() else { return answer(arguments) }
         let replay = arguments.copied()
         self.isBlocked = true
         self.server.discovery.held.append(

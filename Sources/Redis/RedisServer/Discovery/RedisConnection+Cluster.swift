@@ -10,7 +10,7 @@ extension RedisConnection {
 
     /// - Returns: false if the request is to run as on the plain port, which also refuses what is malformed.
     func interceptForCluster(_ arguments: RedisArguments) -> Bool {
-        guard self.version == 3 || self.subscriptions.isEmpty else { return false }
+        guard self.state.version == 3 || self.subscriptions.isEmpty else { return false }
         guard let spec = CommandTable.spec(named: arguments[0]) else { return false }
         guard spec.accepts(argumentCount: arguments.count - 1) else { return false }
         if spec.id == .auth || spec.id == .hello { return self.awaitSpace(spec, arguments) }
@@ -34,8 +34,9 @@ extension RedisConnection {
     private func refusal(_ spec: CommandSpec, key: UnsafeRawBufferPointer) -> String? {
         let request = Redirection.Request(
             isRead: spec.kind == .read && spec.id != .watch,
-            isSilent: self.replyMode == .off || self.replyMode == .skip,
-            continuesWork: !self.owed.isEmpty || !self.watched.isEmpty || self.transaction?.commands.isEmpty == false)
+            isSilent: self.state.replyMode == .off || self.state.replyMode == .skip,
+            continuesWork: !self.replies.owed.isEmpty || !self.state.watched.isEmpty
+                || self.state.transaction?.commands.isEmpty == false)
         let before = self.redirection
         return self.redirection.decide(request) { () -> String? in
             guard !self.server.outage.affects(self.space) else {
@@ -66,7 +67,8 @@ extension RedisConnection {
 
     /// Clients do not retry after `WRONGPASS`, so a login waits for a space that this node may not have heard of yet.
     private func awaitSpace(_ spec: CommandSpec, _ arguments: RedisArguments) -> Bool {
-        guard self.transaction == nil, let at = (0..<arguments.count).first(where: { arguments.isWord($0, "auth") }),
+        guard self.state.transaction == nil,
+            let at = (0..<arguments.count).first(where: { arguments.isWord($0, "auth") }),
             at + 2 < arguments.count, self.isPassword(arguments[at + 2])
         else { return false }
         let user = Array(arguments[at + 1])
@@ -90,9 +92,9 @@ extension RedisConnection {
     /// False if there is no such cache, or a transaction ties the connection to another.
     func enterSpace(named user: [UInt8]) -> Bool {
         guard let space = self.space(named: user) else { return false }
-        guard space.id == self.space || self.watched.isEmpty && self.executing == nil else { return false }
+        guard space.id == self.space || self.state.watched.isEmpty && self.executing == nil else { return false }
         self.space = space.id
-        self.selected = Int(space.number)
+        self.state.selected = Int(space.number)
         self.trackSelectedSpace()
         return true
     }

@@ -11,9 +11,9 @@ extension RedisConnection {
     private var serviceName: String { self.server.discovery.sentinel?.name ?? "" }
 
     func runAsSentinel(_ arguments: RedisArguments) {
-        guard self.unsent <= Self.maxSentinelUnsentBytes else { return self.cutOff() }
+        guard self.replies.unsent <= Self.maxSentinelUnsentBytes else { return self.cutOff() }
         let spec = CommandTable.spec(named: arguments[0])
-        let isListening = self.version == 2 && !self.sentinelChannels.isEmpty
+        let isListening = self.state.version == 2 && !self.sentinelChannels.isEmpty
         if isListening, !(spec.map { Self.isForSubscribers($0.id) } ?? false) {
             return self.fail("ERR only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT are allowed in this context")
         }
@@ -179,7 +179,7 @@ extension RedisConnection {
     }
 
     func publishSwitch(_ message: String) {
-        guard self.unsent <= Self.maxSentinelUnsentBytes else { return self.cutOff() }
+        guard self.replies.unsent <= Self.maxSentinelUnsentBytes else { return self.cutOff() }
         let event = Array("+switch-master".utf8)
         for channel in self.sentinelChannels where !self.isClosing {
             let isMatch =

@@ -108,11 +108,11 @@ extension RedisConnection {
         guard wanted.prefixes.isEmpty || wanted.mode == .broadcast else {
             return "ERR PREFIX option requires BCAST mode to be enabled"
         }
-        if let mode = self.tracking?.mode, mode != wanted.mode {
+        if let mode = self.state.tracking?.mode, mode != wanted.mode {
             if [mode, wanted.mode].contains(.broadcast) { return "ERR You can't switch BCAST mode on/off \(advice)" }
             if ![mode, wanted.mode].contains(.standard) { return "ERR You can't switch OPTIN/OPTOUT mode \(advice)" }
         }
-        let existing = self.tracking?.prefixes ?? []
+        let existing = self.state.tracking?.prefixes ?? []
         guard existing.count + wanted.prefixes.count <= Self.maxPrefixes,
             wanted.prefixes.allSatisfy({ $0.count <= Self.maxPrefixBytes })
         else { return "ERR a client may track \(Self.maxPrefixes) prefixes of \(Self.maxPrefixBytes) bytes each" }
@@ -130,7 +130,7 @@ extension RedisConnection {
     }
 
     private func beginTracking(_ wanted: Tracking) {
-        var tracking = self.tracking ?? Tracking()
+        var tracking = self.state.tracking ?? Tracking()
         tracking.mode = wanted.mode
         tracking.skipsOwnWrites = wanted.skipsOwnWrites
         tracking.redirect = wanted.redirect
@@ -139,24 +139,24 @@ extension RedisConnection {
             let prefixes = Set(tracking.prefixes + (wanted.prefixes.isEmpty ? [[]] : wanted.prefixes))
             tracking.prefixes = prefixes.sorted { $0.lexicographicallyPrecedes($1) }
         }
-        self.tracking = tracking
+        self.state.tracking = tracking
         self.trackSelectedSpace()
         self.answer { $0.ok() }
     }
 
     func endTracking() {
-        guard let tracking = self.tracking.take() else { return }
+        guard let tracking = self.state.tracking.take() else { return }
         for space in tracking.spaces.keys { self.server.trackers.remove(self.id, from: space) }
     }
 
     /// Clients turn tracking on before they select their cache.
     func trackSelectedSpace() {
-        guard let tracking = self.tracking, tracking.spaces[self.space] == nil else { return }
+        guard let tracking = self.state.tracking, tracking.spaces[self.space] == nil else { return }
         for (space, hasAsked) in tracking.spaces where !hasAsked {
-            self.tracking?.spaces[space] = nil
+            self.state.tracking?.spaces[space] = nil
             self.server.trackers.remove(self.id, from: space)
         }
-        self.tracking?.spaces[self.space] = false
+        self.state.tracking?.spaces[self.space] = false
         self.server.trackers.add(self.id, to: self.space, isBroadcast: tracking.mode == .broadcast)
     }
 
@@ -171,7 +171,7 @@ extension RedisConnection {
     // MARK: CLIENT CACHING and TRACKINGINFO
 
     func clientCaching(_ arguments: RedisArguments) {
-        guard let mode = self.tracking?.mode else {
+        guard let mode = self.state.tracking?.mode else {
             return self.fail(
                 "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
             )
@@ -182,28 +182,28 @@ extension RedisConnection {
             let (word, name) = isYes ? ("YES", "OPTIN") : ("NO", "OPTOUT")
             return self.fail("ERR CLIENT CACHING \(word) is only valid when tracking is enabled in \(name) mode.")
         }
-        self.tracking?.isException = true
+        self.state.tracking?.isException = true
         self.answer { $0.ok() }
     }
 
     /// After each request. The exception outlasts other CLIENT commands, and holds for a whole transaction.
     func endCachingException() {
-        guard self.transaction == nil, !"\(self.lastCommand)".hasPrefix("client|") else { return }
-        self.tracking?.isException = false
+        guard self.state.transaction == nil, !"\(self.lastCommand)".hasPrefix("client|") else { return }
+        self.state.tracking?.isException = false
     }
 
     /// As CLIENT GETREDIR has it: -1 without tracking, and 0 without a redirect.
-    var redirectNumber: Int64 { self.tracking.map { Int64(clamping: $0.redirect ?? 0) } ?? -1 }
+    var redirectNumber: Int64 { self.state.tracking.map { Int64(clamping: $0.redirect ?? 0) } ?? -1 }
 
     /// For CLIENT LIST.
     var trackingFlags: String {
-        guard let tracking = self.tracking else { return "" }
+        guard let tracking = self.state.tracking else { return "" }
         return "t" + (tracking.isRedirectBroken ? "R" : "") + (tracking.mode == .broadcast ? "B" : "")
     }
 
     func trackingInfo() {
-        var flags = [self.tracking == nil ? "off" : "on"]
-        if let tracking = self.tracking {
+        var flags = [self.state.tracking == nil ? "off" : "on"]
+        if let tracking = self.state.tracking {
             switch tracking.mode {
             case .standard: break
             case .broadcast: flags.append("bcast")
@@ -213,7 +213,7 @@ extension RedisConnection {
             if tracking.skipsOwnWrites { flags.append("noloop") }
             if tracking.isRedirectBroken { flags.append("broken_redirect") }
         }
-        let (redirect, prefixes) = (self.redirectNumber, self.tracking?.prefixes ?? [])
+        let (redirect, prefixes) = (self.redirectNumber, self.state.tracking?.prefixes ?? [])
         self.answer { reply in
             reply.map(3)
             reply.bulk("flags")
@@ -232,27 +232,27 @@ extension RedisConnection {
     /// The request's reply is owed already, and it has not been submitted yet.
     func track(_ command: [UInt8], _ purpose: Purpose) {
         self.trackSelectedSpace()
-        self.tracking?.spaces[self.space] = true
-        if self.owed.count == 1 { self.tracking?.awaitsScript = false }
-        guard self.tracking?.tracksNextRead == true else { return }
+        self.state.tracking?.spaces[self.space] = true
+        if self.replies.owed.count == 1 { self.state.tracking?.awaitsScript = false }
+        guard self.state.tracking?.tracksNextRead == true else { return }
         let (id, keys) = command.withUnsafeBytes { (CommandReader($0)?.id, CommandTable.keysRead(by: $0)) }
-        if id?.isScript == true || id == .trial || id == .exec { self.tracking?.awaitsScript = true }
+        if id?.isScript == true || id == .trial || id == .exec { self.state.tracking?.awaitsScript = true }
         if purpose == .blocking {
-            self.tracking?.awaitedKeys = keys
+            self.state.tracking?.awaitedKeys = keys
         } else if !keys.isEmpty {
             self.server.trackers.track(keys, for: self.id, in: self.space)
         }
     }
 
     func scriptRead(_ keys: [[UInt8]], in space: GroupID) {
-        if self.tracking?.awaitsScript == true { self.server.trackers.track(keys, for: self.id, in: space) }
+        if self.state.tracking?.awaitsScript == true { self.server.trackers.track(keys, for: self.id, in: space) }
     }
 
     /// A request has got its reply.
     func sendInvalidations(after purpose: Purpose) {
         self.invalidations.noteAnswered()
-        if purpose == .blocking, let keys = self.tracking?.awaitedKeys, !keys.isEmpty {
-            self.tracking?.awaitedKeys = []
+        if purpose == .blocking, let keys = self.state.tracking?.awaitedKeys, !keys.isEmpty {
+            self.state.tracking?.awaitedKeys = []
             self.invalidations.add(.keys(keys))
         }
         if !self.invalidations.isEmpty { self.sendInvalidations() }
@@ -263,11 +263,11 @@ extension RedisConnection {
     /// One message for each prefix, with the keys that the user may read.
     func broadcast(_ keys: [[UInt8]], of space: GroupID) {
         var keys = keys
-        if let login = self.user?.login {
+        if let login = self.state.user?.login {
             guard login.account.right(in: self.server.name(of: space)) != nil else { return }
             keys = keys.filter(self.server.user(login, in: space).rules.mayRead)
         }
-        for prefix in self.tracking?.prefixes ?? [] {
+        for prefix in self.state.tracking?.prefixes ?? [] {
             let matching = keys.filter { $0.starts(with: prefix) }
             if !matching.isEmpty { self.invalidate(.keys(matching)) }
         }
@@ -281,7 +281,7 @@ extension RedisConnection {
     /// Between two replies, never within one.
     func sendInvalidations() {
         while let invalidation = self.invalidations.next() {
-            guard let tracking = self.tracking else { continue }
+            guard let tracking = self.state.tracking else { continue }
             guard let id = tracking.redirect else {
                 self.push(invalidation, isRedirected: false)
                 continue
@@ -297,7 +297,7 @@ extension RedisConnection {
     /// A RESP2 connection takes it only as a message, while it is subscribed.
     private func push(_ invalidation: Invalidation, isRedirected: Bool) {
         var message = ReplyBuffer()
-        if self.version == 3 {
+        if self.state.version == 3 {
             message.push(2)
             message.bulk("invalidate")
         } else {
@@ -307,7 +307,7 @@ extension RedisConnection {
             message.bulk("__redis__:invalidate")
         }
         switch invalidation {
-        case .everything: if self.version == 3 { message.null() } else { message.bytes += "$-1\r\n".utf8 }
+        case .everything: if self.state.version == 3 { message.null() } else { message.bytes += "$-1\r\n".utf8 }
         case .keys(let keys):
             message.array(keys.count)
             for key in keys { message.bulk(key) }
@@ -316,8 +316,8 @@ extension RedisConnection {
     }
 
     private func reportBrokenRedirect(to id: ConnectionID) {
-        self.tracking?.isRedirectBroken = true
-        guard self.version == 3 else { return }
+        self.state.tracking?.isRedirectBroken = true
+        guard self.state.version == 3 else { return }
         var message = ReplyBuffer()
         message.push(2)
         message.bulk("tracking-redir-broken")

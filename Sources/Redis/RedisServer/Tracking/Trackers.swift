@@ -78,7 +78,7 @@ final class Trackers {
             for client in tracked.clients { self.server.connections[client]?.invalidate(.everything) }
             return
         }
-        let silent = self.server.connections[author]?.tracking?.skipsOwnWrites == true ? author : nil
+        let silent = self.server.connections[author]?.state.tracking?.skipsOwnWrites == true ? author : nil
         for key in keys { self.invalidate(key, in: tracked, by: silent) }
         for client in tracked.broadcast where client != silent {
             self.server.connections[client]?.broadcast(keys, of: space)
@@ -106,7 +106,7 @@ final class Trackers {
     func spaceDropped(_ space: GroupID) {
         self.invalidate(.everything, in: space)
         for client in self.spaces[space]?.clients ?? [] {
-            self.server.connections[client]?.tracking?.spaces[space] = nil
+            self.server.connections[client]?.state.tracking?.spaces[space] = nil
             self.remove(client, from: space)
         }
     }
