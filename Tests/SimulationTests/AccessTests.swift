@@ -2,7 +2,7 @@ import Replication
 import Simulation
 import Testing
 
-/// Users and keys under faults: `World+Access` has the load, and `World+AccessChecks` its checks. The two planted bugs are
+/// Users and keys under faults: `AccessLoad` has the load and its checks. The two planted bugs are
 /// tested with all others.
 @Suite struct SimulatedAccessTests {
     @Test(arguments: [

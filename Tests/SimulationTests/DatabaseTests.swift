@@ -2,7 +2,7 @@ import Replication
 import Simulation
 import Testing
 
-/// SQL at every node: `World+Database` has the load, `BankClient` its checks.
+/// SQL at every node: `DatabaseLoad` has the load, `BankClient` its checks.
 @Suite struct SimulatedDatabaseTests {
     @Test(arguments: Strategy.allCases, ["default", "full-logs", "nodes", "strategies", "rot"])
     func transactionsAreSerializableAmongFaults(strategy: Strategy, faults: String) throws {

@@ -2,7 +2,7 @@ import Replication
 import Simulation
 import Testing
 
-/// Objects of chunks and mounts at every node: `World+Files` has the load, `World+FilesChecks` its checks.
+/// Objects of chunks and mounts at every node: `FilesLoad` has the load, `FilesCheck` its checks.
 @Suite struct SimulatedFilesTests {
     @Test(arguments: Strategy.allCases, ["default", "disks", "nodes"])
     func objectsAndMountsSurviveFaults(strategy: Strategy, faults: String) throws {
@@ -15,7 +15,7 @@ import Testing
         #expect(objects > sweep.share(of: 10 * 5))
     }
 
-    /// These seeds have small disks for chunks (`World+FullBuckets`).
+    /// These seeds have small disks for chunks (`BucketCleanup`).
     @Test func deletingObjectsLeadsBackToAcceptedWrites() throws {
         let reports = try Sweep(0...21).map { try World.run(SimulationOptions(token: "\(8 * $0 + 5)+workload=files")) }
         #expect(reports.contains { $0.bucketRefusals > 0 } && reports.contains { $0.relocations > 0 })

@@ -45,7 +45,7 @@ import Testing
         }
 
         func counts(_ node: SimulatedNode, in term: Term) -> Bool {
-            self.world.mayCount(node.member, for: self.index, self.hash, of: .default, in: term)
+            self.world.checks.majorities.mayCount(node.member, for: self.index, self.hash, of: .default, in: term)
         }
     }
 
@@ -80,7 +80,7 @@ import Testing
                     !durable.has(view.last, hash, of: group)
                 else { continue }
                 unsynced += 1
-                #expect(!world.mayCount(node.member, for: view.last, hash, of: group, in: view.term))
+                #expect(!world.checks.majorities.mayCount(node.member, for: view.last, hash, of: group, in: view.term))
             }
         }
         #expect(unsynced > 0)
@@ -109,7 +109,7 @@ import Testing
                 scene.kill(scene.follower)
                 guard scene.counts(scene.follower, in: scene.term) else { throw over }
                 var draw = Random(seed: seed)
-                world.rotJournal(of: scene.follower, .zeroedSector, &draw)
+                world.faults.journalRot.rotJournal(of: scene.follower, .zeroedSector, &draw)
                 try world.start(scene.follower)
                 try checkOnceOpen(scene)
             }

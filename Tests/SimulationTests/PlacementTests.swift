@@ -5,7 +5,7 @@ import Testing
 
 @testable import NodeCore
 
-/// Spaces on some of the nodes: `World+Placement` has the load and its checks.
+/// Spaces on some of the nodes: `PlacedLoad` has the load and its checks.
 @Suite struct PlacementTests {
     @Test(arguments: Strategy.allCases, ["default", "nodes", "strategies"])
     func copiesComeAndGoAmongOtherFaults(strategy: Strategy, faults: String) throws {

@@ -5,7 +5,7 @@ import Simulation
 import Testing
 
 /// Clusters whose primary acknowledges what others may lack. A write that is lost is kept by somebody, and no crash costs more
-/// than `max-lag`: `World+Tails` checks that in each run.
+/// than `max-lag`: `TailCheck` checks that in each run.
 @Suite struct PrimaryBackupTests {
     private func run(_ seeds: Sweep, _ faults: FaultModel) throws -> (cut: Int, lost: Int, told: Int) {
         var sum = (cut: 0, lost: 0, told: 0)

@@ -56,7 +56,7 @@ import Testing
         #expect(cluster.run(.seconds(1)) { cluster.replies[7] == ["+OK\r\n"] })
     }
 
-    /// Who may answer reads is there all the while (`World+FullDisks`).
+    /// Who may answer reads is there all the while (`ReadCheck`).
     @Test func allDisksFullAtOnce() throws {
         var sick = 0
         let sweep = Sweep(0..<12)

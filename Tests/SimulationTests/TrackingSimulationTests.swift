@@ -2,7 +2,7 @@ import Replication
 import Simulation
 import Testing
 
-/// Clients with caches of their own: `World+Tracking` has the load and its checks.
+/// Clients with caches of their own: `TrackingLoad` has the load and its checks.
 @Suite struct TrackingSimulationTests {
     @Test(arguments: Strategy.allCases, ["default", "nodes"])
     func noClientKeepsAStaleValue(strategy: Strategy, faults: String) throws {

@@ -6,8 +6,10 @@ import Testing
     /// The lines of each class and its extensions, without comments.
     private var bodies: [String: [String]] = [:]
 
-    init() throws {
-        let folder = URL(fileURLWithPath: #filePath + "/../../../Sources/Engine/NodeCore").standardized.path
+    init() throws { try self.init(module: "Engine/NodeCore") }
+
+    private init(module: String) throws {
+        let folder = URL(fileURLWithPath: #filePath + "/../../../Sources/" + module).standardized.path
         for file in try FileManager.default.subpathsOfDirectory(atPath: folder) where file.hasSuffix(".swift") {
             var owner: String?
             for line in try String(contentsOfFile: "\(folder)/\(file)", encoding: .utf8).components(separatedBy: "\n") {
@@ -22,7 +24,7 @@ import Testing
 
     /// A computed property counts as a method.
     private func size(of name: String) -> (methods: Int, properties: Int) {
-        let declaration = /(?: {4})(?:(?!static)[a-z()]+ )*(?:func|var|let) /
+        let declaration = #/(?: {4})(?:(?!static)[a-z()]+ )*(?:func|var|let) /#
         let members = self.bodies[name, default: []].filter {
             !$0.hasPrefix("     ") && $0.prefixMatch(of: declaration) != nil
         }
@@ -34,6 +36,13 @@ import Testing
         let (own, inherited) = (self.size(of: "NodeCore"), self.size(of: "CorePart"))
         #expect((50..<200).contains(own.methods + inherited.methods))
         #expect((10..<30).contains(own.properties + inherited.properties))
+    }
+
+    @Test func theSimulatedWorldStaysSmall() throws {
+        let simulator = try Self(module: "Tools/Simulation")
+        #expect((50..<120).contains(simulator.size(of: "World").methods))
+        #expect((10..<45).contains(simulator.size(of: "World").properties))
+        #expect(simulator.bodies.keys.filter { simulator.size(of: $0).methods > 60 } == ["World"])
     }
 
     @Test func noPartIsLargeOrNamesTheCore() throws {

@@ -7,7 +7,7 @@ extension FilesProcess {
     /// Only while faults come or a full bucket needs it, so that the end of a run finds no chunk on its way.
     func keepPacking() {
         self.after(.milliseconds(50)) {
-            guard self.world.phase == .faults || self.world.needsBucketRoom else { return }
+            guard self.world.phase == .faults || self.files.cleanup.needsRoom else { return }
             if try self.compact(self.keepPacking) { return }
             guard let (draft, purpose) = self.nextDraft(), !draft.packs.isEmpty else { return self.keepPacking() }
             try self.write(draft, for: purpose)
@@ -30,15 +30,15 @@ extension FilesProcess {
         guard draft.packs.isEmpty || isShort && !sparse.isEmpty else { return (draft, .accepted) }
         draft = PackDraft(packBytes: packBytes)
         for piece in sparse.filter({ self.read($0.chunk) != nil }) {
-            draft.add(self.world.files!.small.bytes(of: .packed(piece)) ?? [], as: piece.number, from: piece.chunk.name)
+            draft.add(self.files.small.bytes(of: .packed(piece)) ?? [], as: piece.number, from: piece.chunk.name)
             guard self.bug == .freesPacksEarly else { continue }
-            for node in self.world.present { self.world.chunks(of: node).remove([piece.chunk.name]) }
+            for node in self.world.present { self.files.chunks(of: node).remove([piece.chunk.name]) }
         }
         return (draft, .compaction)
     }
 
     private func write(_ draft: PackDraft, for purpose: ChunkPurpose) throws {
-        let small = self.world.files!.small
+        let small = self.files.small
         var packs: [Chunk] = []
         let lengths = draft.packs.map(\.bytes.count)
         try self.write(lengths: lengths, for: purpose, awaitsCopies: self.bug != .namesUnsyncedPacks) {

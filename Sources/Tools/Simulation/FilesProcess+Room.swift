@@ -5,7 +5,7 @@ import Replication
 /// What `ChunkStore+Admission` and `ChunkStore+Compaction` do, around the same verdicts, surveys and drafts.
 extension FilesProcess {
     func watchRooms() {
-        guard self.world.hasSmallChunkDisks else { return }
+        guard self.files.cleanup.hasSmallDisks else { return }
         if self.bug == .remembersFullDisks, self.bucketRoom.refusesWrites { return }
         self.after(.milliseconds(100)) {
             self.rooms.forgetOldReports(now: self.now)
@@ -22,7 +22,7 @@ extension FilesProcess {
     }
 
     var bucketRoom: BucketRoom {
-        guard self.world.hasSmallChunkDisks else { return BucketRoom(available: .max) }
+        guard self.files.cleanup.hasSmallDisks else { return BucketRoom(available: .max) }
         let placement = self.header?.placement ?? Placement()
         var room = BucketRoom(
             available: self.rooms.available(in: placement, reachable: self.core.contents.contentsView.reachable))
@@ -35,13 +35,13 @@ extension FilesProcess {
     /// A client that would have to wait gives up.
     func admits(_ command: FilesCommand) -> Bool {
         let isAdmitted = command.demand.map { self.bucketRoom.verdict(on: $0) == .admit } ?? true
-        if !isAdmitted { self.world.files!.cleanup.refusals += 1 }
+        if !isAdmitted { self.files.cleanup.refusals += 1 }
         return isAdmitted
     }
 
     /// Returns false if there is nothing to move. Otherwise `done` is called in the end.
     func compact(_ done: @escaping () -> Void) throws -> Bool {
-        guard self.world.hasSmallChunkDisks, self.core.agreedVersion >= Feature.relocations.version,
+        guard self.files.cleanup.hasSmallDisks, self.core.agreedVersion >= Feature.relocations.version,
             let machine = self.core.appliedState(of: self.group) as? FilesMachine
         else { return false }
         let isShort = self.bucketRoom.isShort
@@ -51,7 +51,7 @@ extension FilesProcess {
         guard decision == .now || decision == .later && self.world.random.chance(1, in: 8) else { return false }
         let findings = machine.survey.sparseChunks(isShortOfRoom: isShort, blockBytes: 2)
         self.surveyTurn.surveyed(machine.wear, isShortOfRoom: isShort, findings, took: 0)
-        let load = self.world.files!
+        let load = self.files
         var draft = RelocationDraft()
         var sources: [Chunk] = []
         for sparse in findings.sparse where draft.hasRoom(for: sparse, packBytes: SmallObjects.packBytes) {
@@ -73,7 +73,7 @@ extension FilesProcess {
 
     /// A pack, from this disk; from any where disks are small, as a full one may lack it.
     func read(_ pack: Chunk) -> [UInt8]? {
-        let disks = self.world.hasSmallChunkDisks ? self.world.present.map(self.world.chunks) : [self.disk]
-        return disks.contains { $0.holds(pack) } ? self.world.files!.small.packs[pack] : nil
+        let disks = self.files.cleanup.hasSmallDisks ? self.world.present.map(self.files.chunks) : [self.disk]
+        return disks.contains { $0.holds(pack) } ? self.files.small.packs[pack] : nil
     }
 }

@@ -35,7 +35,7 @@ final class FilesProcess {
     init(_ world: World, on node: SimulatedNode, _ group: GroupID) {
         self.world = world
         self.node = node
-        self.disk = world.chunks(of: node)
+        self.disk = world.files!.chunks(of: node)
         self.group = group
         self.life = node.life
         self.reconciler = ChunkReconciler(group, me: node.member, run: node.run.run, timing: Self.timing)
@@ -44,6 +44,7 @@ final class FilesProcess {
     }
 
     var core: NodeCore { self.node.core! }
+    var files: FilesLoad { self.world.files! }
     var now: Instant { self.node.instant(at: self.world.now) }
     var bug: PlantedBug? { self.world.options.bug }
 
@@ -66,7 +67,7 @@ final class FilesProcess {
     func submit(_ kind: RequestKind, _ bytes: [UInt8], _ done: @escaping (FilesReply?) throws -> Void) {
         self.world.begin(self.node)
         self.world.scheduleTurn(self.node)
-        let client = self.world.files!.nextClient()
+        let client = self.files.nextClient()
         if (try? bytes.withUnsafeBytes {
             _ = try self.core.submit(kind, command: $0, from: client, to: self.group, mayWait: true)
         }) != nil {
@@ -95,7 +96,7 @@ final class FilesProcess {
                 return done(.diskFull)
             }
             self.disk.write(chunk)
-            self.world.files!.stored[chunk, default: []].insert(self.node.member)
+            self.files.stored[chunk, default: []].insert(self.node.member)
             done(.durable)
         }
     }
@@ -119,7 +120,7 @@ final class FilesProcess {
         }
         let run = self.header?.holders.first { $0.member == member }?.run
         let target = self.world.nodes.first { $0.member == member && $0.run.run == run }
-        let peer = target.flatMap { self.world.files!.processes[$0.index] }
+        let peer = target.flatMap { self.files.processes[$0.index] }
         self.after(peer == nil ? .milliseconds(1) : Self.peerTimeout) { finish(nil) }
         guard let peer else { return }
         self.transmit(to: peer) { work(peer) { answer in peer.transmit(to: self) { finish(answer) } } }
@@ -137,7 +138,7 @@ final class FilesProcess {
         chunks count: Int, name: @escaping ([Chunk], ContentSource) -> FilesCommand,
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
-        let length = self.world.hasSmallChunkDisks ? BucketCleanup.chunkBytes : 1
+        let length = self.files.cleanup.hasSmallDisks ? BucketCleanup.chunkBytes : 1
         try self.write(
             lengths: Array(repeating: length, count: count), for: .upload,
             name: { name($0, .chunks($0, placement: $1)) }, done: done)
@@ -191,9 +192,9 @@ final class FilesProcess {
         let others = placement.members(for: chunk.name).filter { $0.node != me.node }
         var tally = CopyTally(of: chunk.name, placement, asked: others + own)
         func answered(_ member: MemberID, _ outcome: ChunkReconciler.TransferOutcome?) {
-            if outcome == .diskFull, self.world.hasSmallChunkDisks {
+            if outcome == .diskFull, self.files.cleanup.hasSmallDisks {
                 self.rooms.refused(purpose, by: member.node, now: self.now)
-                self.world.files!.cleanup.refusals += 1
+                self.files.cleanup.refusals += 1
             }
             guard tally.isEnough == nil else { return }
             tally.answered(by: member, isDurable: outcome == .durable)
@@ -239,7 +240,7 @@ final class FilesProcess {
                 defer { self.reconcile() }
                 guard case .chunks(var page)? = reply else { return self.reconciler.failed() }
                 if self.bug == .countsWithoutPacks, self.reconciler.progress.round < view.round {
-                    page.named.removeAll { self.world.files!.small.packs[$0] != nil && !self.disk.has($0.name) }
+                    page.named.removeAll { self.files.small.packs[$0] != nil && !self.disk.has($0.name) }
                 }
                 if self.bug == .dropsUnconfirmedCopies, !page.placement.next.isEmpty {
                     page.named.removeAll { !self.disk.has($0.name) }
@@ -266,7 +267,7 @@ final class FilesProcess {
                 self.reconciler.sent()
             }
         case .remove(let names):
-            do { try self.world.checkRemoval(of: names, by: self.header?.placement ?? Placement()) } catch {
+            do { try self.files.spread.checkRemoval(of: names, by: self.header?.placement ?? Placement()) } catch {
                 self.world.after(0) { _ in throw error }
             }
             self.world.archive?.noteRemoval(of: names, from: self.disk)
@@ -313,7 +314,8 @@ final class FilesProcess {
         guard let source = sources.first else { return done(.failed) }
         self.call(source) { (peer, answer: @escaping (Bool) -> Void) in
             // In half of the runs contents take longer to copy than the log.
-            let copying = peer.world.options.seed % 2 == 0 ? 0 : peer.world.random.below(.milliseconds(100))
+            let copying =
+                peer.world.options.variation.copiesChunksAtOnce ? 0 : peer.world.random.below(.milliseconds(100))
             peer.after(copying) { answer(peer.disk.holds(chunk)) }
         } done: { isFound in
             guard isFound == true else { return self.fetch(chunk, from: sources.dropFirst(), done) }

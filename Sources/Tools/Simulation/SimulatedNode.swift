@@ -44,7 +44,7 @@ final class SimulatedNode {
     var awakeSince: Nanoseconds = 0
     /// Events that wait for a paused process.
     var deferred: [World.Event] = []
-    /// It is no node of the cluster: not yet, or not any more. See `World+NodeChanges`.
+    /// It is no node of the cluster: not yet, or not any more. See `NodeChanges`.
     var isOutside = false
     /// It is to be let in under this name.
     var joinsAs: MemberID?
@@ -162,6 +162,8 @@ final class SimulatedNode {
 
     var number: UInt32 { self.member.node.rawValue }
     var isRunning: Bool { self.power == .up }
+    var isAwake: Bool { self.isRunning && !self.isPaused }
+    var takesRequests: Bool { self.isAwake && !self.isStopping }
 
     func instant(at time: Nanoseconds) -> Instant {
         Instant(nanoseconds: Self.elapsed(time, drift: self.slew ?? self.drift) + self.bootOffset)

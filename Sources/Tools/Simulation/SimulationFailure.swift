@@ -171,61 +171,61 @@ package struct Violation: Error {
 
 /// What a run that held came to.
 package struct SimulationReport: Sendable {
-    package var seed: UInt64
+    package var seed: UInt64 = 0
     /// Of every event of the run.
-    package var traceHash: UInt64
-    package var events: Int
+    package var traceHash: UInt64 = 0
+    package var events = 0
     /// Simulated time.
-    package var duration: Nanoseconds
-    package var operations: Int
-    package var acknowledged: Int
+    package var duration: Nanoseconds = 0
+    package var operations = 0
+    package var acknowledged = 0
     /// Operations whose outcome stayed open to their client.
-    package var open: Int
-    package var refused: Int
-    package var faults: Int
+    package var open = 0
+    package var refused = 0
+    package var faults = 0
     /// Those that waited for a moment, and had it.
-    package var ambushes: Int
+    package var ambushes = 0
     /// Changes of leader seen, over all groups.
-    package var leaders: Int
-    package var restarts: Int
-    package var snapshotsInstalled: Int
-    package var checkpoints: Int
-    package var incidents: Int
+    package var leaders = 0
+    package var restarts = 0
+    package var snapshotsInstalled = 0
+    package var checkpoints = 0
+    package var incidents = 0
     /// Times that a disk became sick, and that hard states were written to a full one.
-    package var sickDisks: Int
-    package var promises: Int
+    package var sickDisks = 0
+    package var promises = 0
     /// Groups that went on in memory alone, and those that came to a journal again.
-    package var detached: Int
-    package var attached: Int
+    package var detached = 0
+    package var attached = 0
     /// Disks found to be lost, and memberships that brought a node back as a voter of a group.
-    package var disksLost: Int
-    package var promotions: Int
-    package var votingChanges: Int
-    package var nodeChanges: Int
+    package var disksLost = 0
+    package var promotions = 0
+    package var votingChanges = 0
+    package var nodeChanges = 0
     /// Files of snapshots that were damaged, rebuilt, and groups that have had a bad one and are well again.
-    package var journalsRotten: Int
-    package var filesRotten: Int
-    package var readErrors: Int
-    package var holesFound: Int
-    package var snapshotsRotten: Int
-    package var snapshotsRebuilt: Int
-    package var statesHealed: Int
+    package var journalsRotten = 0
+    package var filesRotten = 0
+    package var readErrors = 0
+    package var holesFound = 0
+    package var snapshotsRotten = 0
+    package var snapshotsRebuilt = 0
+    package var statesHealed = 0
     /// States that went wrong in memory, states found to be wrong or in doubt, and snapshots that counted without a
     /// majority's word.
-    package var statesFlipped: Int
-    package var statesDiverged: Int
-    package var snapshotsUnconfirmed: Int
+    package var statesFlipped = 0
+    package var statesDiverged = 0
+    package var snapshotsUnconfirmed = 0
     /// Times that a log came near its limit.
-    package var logsClosed: Int
+    package var logsClosed = 0
     /// Times that somebody had what the next leader lacked; acknowledged entries that were lost so, and writes that their own
     /// nodes found to be.
-    package var tailsCutOff: Int
-    package var entriesLost: Int
-    package var writesLost: Int
+    package var tailsCutOff = 0
+    package var entriesLost = 0
+    package var writesLost = 0
     /// Changes of strategy that were carried out, of the groups that are there in the end.
-    package var strategyChanges: Int
+    package var strategyChanges = 0
     /// From the healing to full service with equal states.
-    package var recovery: Nanoseconds
+    package var recovery: Nanoseconds = 0
     /// That went back with a majority of the others, and were accepted again.
     package var disksRestored = 0
     /// Turns at whose end a leader held a read lease.

@@ -34,6 +34,8 @@ package struct SimulationOptions: Sendable {
 
     package init(seed: UInt64) { self.seed = seed }
 
+    var variation: Variation { Variation(seed: self.seed) }
+
     /// A core's tick, in simulated time.
     package static let tickNanoseconds = World.tickInterval
 

@@ -134,7 +134,7 @@ extension TraceEvent: CustomStringConvertible {
         case .leaves: "is out of the cluster"
         case .logClosed: "group \(GroupID(rawValue: self.a)): its log of \(self.b) bytes is near its limit"
         case .logOpened: "group \(GroupID(rawValue: self.a)): its log of \(self.b) bytes has room again"
-        case .fileRot: "\(World.rottingFile(self.a)) rots (\(self.b))"
+        case .fileRot: "\(FileRot.rottingFile(self.a)) rots (\(self.b))"
         case .readError:
             "cannot read that \(self.a == 1 ? "until it is written again" : "for \(self.b / 1_000_000) ms")"
         case .readable: "can read its disk again"

@@ -85,7 +85,7 @@ extension World {
                 guard self.goOnPuttingAside(node, for: plan, mayBeCut: false) else { return nil }
             case .lost(let before, let reason):
                 let lostOnlySegment = reason == .journalGone && node.hasJournalRot && node.lostMember == node.member
-                guard lostOnlySegment || self.hasLostIdentity(node) else {
+                guard lostOnlySegment || self.faults.fileRot.hasLostIdentity(node) else {
                     throw Violation(.runsGrow, "node \(node.number): the disk counts as lost: \(reason)")
                 }
                 if node.lostMember == nil { node.lostMember = node.member }
@@ -190,7 +190,45 @@ extension World {
         node.lastRun = plan.run
         node.begunRun = plan.run
         node.expected = [DurableState()]
-        self.forgetRot(of: node)
+        self.faults.snapshotRot.forgetRot(of: node)
         return true
+    }
+
+    /// As the node finds them at its start.
+    func keptTails(of node: SimulatedNode) -> [KeptTail] {
+        node.disk.list("quarantine/").filter { $0.hasSuffix(".tail") }.compactMap { name in
+            guard let file = node.disk.file(name), let item = try? Quarantine.decode(node.disk.readAround(file)) else {
+                return nil
+            }
+            return KeptTail(name: String(name.dropFirst("quarantine/".count)), item)
+        }
+    }
+
+    func restoration(of node: SimulatedNode) -> Restoration? {
+        guard let found = node.disk.file(Restoration.fileName).flatMap({ Restoration(file: $0.bytes) }) else {
+            return nil
+        }
+        guard self.options.bug == .restoresAnyLog else { return found }
+        return Restoration(logs: [], restored: found.restored, absent: found.absent)
+    }
+
+    /// The process ends, and starts again with an identity that its peers accept.
+    func restore(_ node: SimulatedNode, by restoration: Restoration, after run: Run) {
+        node.expected = node.journal!.die(&self.random)
+        self.leave(node, isTold: true)
+        if node.disk.condition == .well {
+            self.counts.disksRestored += 1
+            self.faults.laggards.considerPauseAtRestore()
+            node.disk.replace(Restoration.fileName, with: restoration.file)
+            node.identity.supersede(runsThrough: run) { self.random.next() | 1 }
+            self.write(node.identity, node)
+            (node.lastRun, node.begunRun) = (node.identity.run, node.identity.run)
+        }
+        self.after(1_000_000 + self.random.below(20_000_000), .start(node.index, life: node.life))
+    }
+
+    func endRestoration(of node: SimulatedNode) {
+        node.disk.remove(Restoration.fileName)
+        node.lostMember = nil
     }
 }

@@ -62,7 +62,7 @@ extension World {
 
     /// It hears why it is not let in.
     private func numberTaken(_ node: SimulatedNode, by peer: SimulatedNode, number: UInt64) {
-        guard node.isRunning, !node.isPaused, node.peers[peer.index].dial == number else { return }
+        guard node.isAwake, node.peers[peer.index].dial == number else { return }
         self.begin(node)
         node.core!.peerWatch.numberTaken(by: peer.member.node)
         self.scheduleTurn(node)
@@ -287,7 +287,7 @@ extension World {
 
     /// Encodes a message for the peer; dropped where there is no connection.
     func post(_ message: PeerMessage, from node: SimulatedNode, to id: NodeID) {
-        let message = self.options.bug == nil ? message : self.forwardedAsBugged(message, from: node)
+        let message = self.options.bug == nil ? message : self.messageBugs.forwardedAsBugged(message, from: node)
         let peer = Int(id.rawValue) - 1
         guard node.peers[peer].link != nil else { return }
         if node.heldLog != nil, id != node.heldLogReaches, case .replica(let said) = message,
@@ -321,9 +321,11 @@ extension World {
                 while reader.remaining > 0 {
                     let frame = try reader.take(Int(try reader.read(UInt32.self)))
                     let message = try WireCodec.decode(frame, key: key)
-                    guard let heard = self.asBugged(message, from: member, for: node) else { continue }
+                    guard let heard = self.messageBugs.asBugged(message, from: member, for: node) else { continue }
                     node.core!.receive(heard, from: member)
-                    for (said, from) in self.saidByBirth(heard, at: node) + self.saidForOthers(heard, at: node) {
+                    for (said, from) in self.messageBugs.saidByBirth(heard, at: node)
+                        + self.messageBugs.saidForOthers(heard, at: node)
+                    {
                         node.core!.receive(said, from: from)
                     }
                 }
@@ -397,5 +399,40 @@ extension World {
         node.core!.peerWatch.judgeSilence()
         let begun = node.journal?.oldestUnfinishedSync
         node.core!.judgeOwnDisk(syncAge: begun.map { node.instant(at: self.now) - $0 } ?? 0)
+    }
+
+    func cut(_ from: SimulatedNode, _ to: SimulatedNode, for length: Nanoseconds) {
+        self.note(.cut, from, UInt64(to.number), length)
+        self.network.cut(from.index, to.index)
+        self.after(length, .mend(from.index, to.index, era: self.era))
+    }
+
+    func cut(
+        _ from: SimulatedNode, _ to: SimulatedNode, _ packets: SimulatedNetwork.Packets, for length: Nanoseconds
+    ) {
+        self.note(.cut, from, UInt64(to.number), length)
+        self.network.cut(from.index, to.index, packets)
+        let era = self.era
+        self.after(length) { world in
+            guard world.era == era, world.network.mend(from.index, to.index, packets) else { return }
+            world.releaseStalled(from: from.index, to: to.index)
+        }
+    }
+
+    func isolate(_ node: SimulatedNode, for length: Nanoseconds) {
+        for other in self.nodes where other !== node {
+            self.cut(node, other, for: length)
+            self.cut(other, node, for: length)
+        }
+    }
+
+    /// Connections to nodes that are not known any more end.
+    func keepRegister(of node: SimulatedNode) {
+        node.register = node.core!.register
+        for peer in self.nodes where !node.core!.roster.isKnown(peer.founder.node) {
+            guard let link = node.peers[peer.index].link else { continue }
+            self.connectionEnded(node, link, link.end(of: node.index))
+            self.reset(link, from: link.end(of: node.index))
+        }
     }
 }

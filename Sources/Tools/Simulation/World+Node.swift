@@ -47,11 +47,12 @@ extension World {
         node.run = identity.history.last
         node.identity = identity
         let (opened, found) = try SimulatedJournal.open(
-            node.disk, identity: identity.journal, expected: node.expected, isDamaged: self.mayBeDamaged(node),
+            node.disk, identity: identity.journal, expected: node.expected,
+            isDamaged: self.faults.journalRot.mayBeDamaged(node),
             death: death, bug: self.options.bug)
-        if let reason = found.lost { return try self.journalIsLost(node, reason) }
+        if let reason = found.lost { return try self.faults.journalRot.journalIsLost(node, reason) }
         guard let journal = opened else { return self.diesAtStart(node) }
-        self.noteGoneSnapshots(node, found, expected: journal.durable)
+        self.faults.journalRot.noteGoneSnapshots(node, found, expected: journal.durable)
         node.expected = [journal.durable]
         node.journal = journal
         node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
@@ -78,9 +79,9 @@ extension World {
         configuration.version = node.version
         configuration.register = node.register
         configuration.peerRuns = self.peerRuns(of: node) ?? PeerRuns()
-        self.noteForgottenRuns(node)
+        self.faults.fileRot.noteForgottenRuns(node)
         let incidents = self.openIncidents(of: node)
-        self.forgetLostWords(of: node, found: incidents)
+        self.checks.ledger.forgetLostWords(of: node, found: incidents)
         guard self.mendIncidents(incidents, node, isCutShort: death == .inIncidents) else {
             node.expected = node.journal!.die(&self.random)
             return self.diesAtStart(node)
@@ -100,15 +101,15 @@ extension World {
             configuration.primaryTimeout = .seconds(3600)
         }
         // Runs are short. In most of them no time goes into waiting, so that bare majorities hold many elections.
-        if self.options.seed % 4 != 3 { configuration.startGrace = 0 }
+        if !self.options.variation.hasStartGrace { configuration.startGrace = 0 }
         configuration.leaseLength = self.leaseLength
         configuration.requestTimeout = self.requestTimeout
         configuration.checkpointBytes = self.checkpointBytes
         // In half of the runs so little that a sick disk is soon given up.
         if self.checkpointBytes % 2 == 0 { configuration.maxUnwrittenBytes = self.checkpointBytes / 8 }
         configuration.maxLastBytes = SimulatedJournal.segmentBytes / 16
-        self.limitMemory(&configuration, of: node)
-        self.configureBalance(&configuration)
+        self.evicting?.limitMemory(&configuration, of: node)
+        self.zones?.configureBalance(&configuration)
         self.configureShards(&configuration)
         if self.applications != nil { configuration.maxKeptReplyBytes = 400 }
         if self.options.bug != .keepsAllOfTheLog { configuration.maxLogBytes = self.maxLogBytes }
@@ -137,11 +138,11 @@ extension World {
         for (group, mark, number) in node.core!.state.loader.snapshotsToLoad {
             self.add(.action(.load(group, mark, number: number)), to: node)
         }
-        self.noteOwedChunks(of: node)
+        self.files?.noteOwedChunks(of: node)
         self.startTransport(node)
         self.after(self.random.below(Self.tickInterval), .tick(node.index, life: node.life))
         self.after(self.random.below(Self.heartbeatInterval), .beat(node.index, life: node.life))
-        self.scheduleScrub(node)
+        self.scrubber.scheduleScrub(node)
         self.scheduleTurn(node)
         if wasOff {
             // What the peers' kernels kept repeating arrives, and is told that nobody knows it.
@@ -163,8 +164,8 @@ extension World {
         }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
-        if self.evicting != nil || self.files != nil, self.options.seed % 5 != 0 { return false }
-        return (self.options.seed &+ UInt64(node.index)) % 3 == 0
+        if self.evicting != nil || self.files != nil, !self.options.variation.upgradesEvictionAndFiles { return false }
+        return self.options.variation.hasOldProgram(at: node)
     }
 
     private func drawDeath() -> StartDeath {
@@ -212,10 +213,7 @@ extension World {
 
     func leave(_ node: SimulatedNode, isTold: Bool) {
         self.closeConnections(of: node, isTold: isTold)
-        self.clients.nodeEnded(node.index)
-        self.endDatabase(at: node)
-        self.endFiles(at: node)
-        self.endAccess(at: node)
+        for load in self.loads { load.processEnded(at: node) }
         node.life += 1
         node.power = .down
         node.isPaused = false
@@ -246,7 +244,7 @@ extension World {
     }
 
     func pause(_ node: SimulatedNode, for length: Nanoseconds) {
-        guard node.isRunning, !node.isPaused else { return }
+        guard node.isAwake else { return }
         self.note(.paused, node)
         node.isPaused = true
         self.after(length, .resume(node.index, life: node.life))
@@ -266,5 +264,21 @@ extension World {
         var deferred: [Event] = []
         swap(&deferred, &node.deferred)
         for event in deferred { self.queue.add(event, at: self.now) }
+    }
+
+    /// Starts the node's process some time later.
+    func restart(_ node: SimulatedNode, _ draw: inout Random) {
+        // Sometimes at once: a supervisor is quick.
+        let pause = draw.chance(1, in: 4) ? draw.below(15_000_000) : WorldPart.length(&draw)
+        self.after(pause, .start(node.index, life: node.life))
+    }
+
+    func takeDown(_ node: SimulatedNode, _ draw: inout Random) {
+        if draw.chance(1, in: 2) { self.kill(node, &draw) } else { self.losePower(node, &draw) }
+    }
+
+    func startLater(_ node: SimulatedNode, _ draw: inout Random) {
+        let pause = draw.chance(1, in: 3) ? draw.below(15_000_000) : draw.below(1_000_000_000)
+        self.after(pause, .start(node.index, life: node.life))
     }
 }

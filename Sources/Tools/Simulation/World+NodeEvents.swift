@@ -1,3 +1,4 @@
+import Catalog
 import Database
 import Formats
 import NodeCore
@@ -12,20 +13,20 @@ extension World {
             self.note(
                 .role, node, (group.rawValue >> 32) << 8 | UInt64(role.rawValue),
                 UInt64(leader?.rawValue ?? 0) << 32 | (term & 0xffff_ffff))
-            if role == .candidate { self.considerDeathAtElection() }
+            if role == .candidate { self.faults.processes.considerDeathAtElection() }
         case .suspected(let peer, let cause):
             self.database?.processes[node.index]?.database.misses(peer)
             self.note(.suspected, node, UInt64(peer.rawValue), UInt64(cause.rawValue))
         case .trusted(let peer): self.note(.trusted, node, UInt64(peer.rawValue))
         case .checkpointDone(let group, let index):
             self.counts.checkpoints += 1
-            self.noteCheckpoint(node, group, index)
+            self.faults.stateFlips.noteCheckpoint(node, group, index)
             if let said = node.core!.ownDigest(group, at: index) { self.archive?.history.noteCheckpoint(said) }
             self.note(.checkpoint, node, raw(group), index)
         case .snapshotInstalled(let group, let index):
-            self.counts.installed += 1
-            if group == .default { self.missedMessages(node) }
-            self.noteInstalled(node, group, index)
+            self.counts.snapshotsInstalled += 1
+            if group == .default { self.applications?.missedMessages(node) }
+            self.faults.stateFlips.noteInstalled(node, group, index)
             self.note(.installed, node, raw(group), index)
         case .diskLost(let peer, let run):
             guard node.isDamaged else {
@@ -85,10 +86,10 @@ extension World {
         case .diskRecovered: self.note(.diskRecovered, node)
         case .snapshotDamaged(let group, let index, _): self.note(.snapshotDamaged, node, raw(group), index)
         case .snapshotRepaired(let group, let index, _):
-            self.counts.rebuilt += 1
+            self.counts.snapshotsRebuilt += 1
             self.note(.snapshotRepaired, node, raw(group), index)
         case .healed(let group):
-            self.counts.healed += 1
+            self.counts.statesHealed += 1
             self.note(.stateHealed, node, raw(group))
         case .holesFound(let group, let holes):
             self.counts.holesFound += holes.count
@@ -99,8 +100,8 @@ extension World {
         case .entriesDiscarded(let group, let first, _): self.note(.entriesDiscarded, node, raw(group), first)
         case .logWhole(let group): self.note(.logWhole, node, raw(group))
         case .stateDiverged(let group, let index):
-            self.counts.diverged += 1
-            guard self.applications == nil && self.evicting == nil || self.mayStatesRot else {
+            self.counts.statesDiverged += 1
+            guard self.applications == nil && self.evicting == nil || self.faults.stateFlips.mayStatesRot else {
                 throw Violation(
                     .equalStates, "node \(node.number) is told that its state at \(index) of group \(group) is wrong")
             }
@@ -115,26 +116,41 @@ extension World {
             self.note(.logClosed, node, raw(group), UInt64(bytes))
         case .logOpened(let group, let bytes): self.note(.logOpened, node, raw(group), UInt64(bytes))
         case .snapshotUnconfirmed(let group, let index):
-            self.counts.unconfirmed += 1
+            self.counts.snapshotsUnconfirmed += 1
             self.note(.unconfirmed, node, raw(group), index)
         case .checkpointBegun, .snapshotSent, .handedOver, .snapshotLost, .fileDamaged, .journalDamaged,
             .journalRepaired:
             break
         case .tailCutOff(let group, let index, let entries, _):
             self.counts.tailsCutOff += 1
-            self.noteGoingBack(node, group)
-            if group == .default { self.missedMessages(node) }
+            self.checks.tails.noteGoingBack(node, group)
+            if group == .default { self.applications?.missedMessages(node) }
             self.note(.tailCutOff, node, raw(group) | UInt64(entries), index)
         case .writesLost(let group, let count):
             self.counts.writesLost += count
             self.note(.writesLost, node, raw(group), UInt64(count))
-        case .catalogChanged: self.followStrategy(at: node)
+        case .catalogChanged: self.database?.followStrategy(at: node)
         case .contentsDue: self.files?.processes[node.index]?.wake()
-        case .groupOpened(let group): try self.checkOpened(group, node)
+        case .groupOpened(let group): try self.spaces?.checkOpened(group, node)
         case .groupClosed, .contentsApplied, .copySetAside: break
         case .movingCopy: if self.phase == .faults { self.counts.copiesBalanced += 1 }
         case .movingLeader: if self.phase == .faults { self.counts.leadersBalanced += 1 }
         case .copyDeleted: self.counts.copiesDeleted += 1
+        }
+    }
+
+    /// It hears so from others, and ends at once.
+    func removedWhileAway(_ machine: SimulatedNode) throws {
+        let isRemoved = self.nodes.contains { node in
+            node.core.map { $0.register.version > 0 && $0.register[machine.founder.node] == nil } ?? false
+        }
+        guard isRemoved else {
+            throw Violation(.runsGrow, "node \(machine.number) takes itself for removed, and is not")
+        }
+        machine.hasLeft = true
+        self.after(0) { world in
+            var draw = Random(seed: world.random.next())
+            world.kill(machine, &draw)
         }
     }
 }

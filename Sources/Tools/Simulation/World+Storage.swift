@@ -39,7 +39,7 @@ extension World {
             if isDurable { core.proof.peerRunsDurable(version) } else { core.proof.peerRunsFailed(version) }
         case .openIncidentsReplaced(let number, let isDurable):
             if isDurable {
-                self.noteIncidents(of: node)
+                self.checks.ledger.noteIncidents(of: node)
                 core.reporter.openIncidentsDurable(number)
             } else {
                 core.reporter.openIncidentsFailed(number)
@@ -50,11 +50,11 @@ extension World {
             if case .durable(let group, let index, _, _) = result {
                 self.note(.snapshotDone, node, group.rawValue, index)
             }
-            if case .tailKept(let group, _, failure: nil) = result { try self.noteKept(group, node) }
+            if case .tailKept(let group, _, failure: nil) = result { try self.checks.tails.noteKept(group, node) }
             core.snapshotCompleted(result)
         case .loaded(let group, let index, let number, let blocks, let digest, let pages):
             guard let blocks else {
-                try self.checkUnreadable(node, group, index)
+                try self.faults.snapshotRot.checkUnreadable(node, group, index)
                 core.state.healer.snapshotUnreadable(group, number: number, reason: "it is gone or bad")
                 break
             }
@@ -71,6 +71,64 @@ extension World {
             } catch {
                 throw Violation(.snapshotReadable, "node \(node.number): \(error)")
             }
+        }
+        self.scheduleTurn(node)
+    }
+
+    /// How often something that waits for a stuck disk looks again.
+    static let stuckPoll = Nanoseconds.milliseconds(5)
+
+    /// Begins what the journal has to do, if it is not busy.
+    func writeOn(_ node: SimulatedNode) {
+        if let step = node.journal!.begin(now: node.instant(at: self.now)) {
+            self.after(self.syncLatency(node, isNewFile: step.isNewFile), .journal(node.index, life: node.life))
+        }
+        self.deliverJournalEvents(node)
+        self.armJournalRetry(node)
+    }
+
+    func journalWritten(_ node: SimulatedNode) {
+        guard node.disk.condition != .stuck else {
+            return self.after(Self.stuckPoll, .journal(node.index, life: node.life))
+        }
+        if let fault = node.journal!.complete() { self.note(.syncFailed, node, UInt64(fault.rawValue)) }
+        self.writeOn(node)
+    }
+
+    private func armJournalRetry(_ node: SimulatedNode) {
+        guard let pause = node.journal!.retryPause, !node.isRetryArmed else { return }
+        node.isRetryArmed = true
+        let life = node.life
+        self.after(pause) { world in
+            guard node.life == life else { return }
+            node.isRetryArmed = false
+            node.journal!.retry()
+            world.writeOn(node)
+        }
+    }
+
+    /// The journal's thread tells the core's loop, in order.
+    private func deliverJournalEvents(_ node: SimulatedNode) {
+        for event in node.journal!.takeEvents() {
+            if case .durable(let ticket, _) = event {
+                self.note(.journalWritten, node, ticket)
+                if self.options.bug == .completesBeforeSync { continue }
+            }
+            let at = max(self.now + 20_000 + self.random.below(60_000), node.lastJournalEvent + 1)
+            node.lastJournalEvent = at
+            self.queue.add(.journalTold(node.index, life: node.life, event), at: at)
+        }
+    }
+
+    func journalTold(_ node: SimulatedNode, _ event: JournalPipeline.Event) {
+        self.begin(node)
+        switch event {
+        case .durable(let ticket, let bytes): node.core!.journalCompleted(ticket, bytes: bytes)
+        case .promised(let ticket):
+            self.counts.promises += 1
+            node.core!.journalPromised(ticket)
+        case .failed(let fault, let canPromise): node.core!.journalFailed(fault, canPromise: canPromise)
+        case .recovered: node.core!.journalRecovered()
         }
         self.scheduleTurn(node)
     }

@@ -24,20 +24,20 @@ extension World {
     func turn(_ node: SimulatedNode) throws {
         node.isTurnScheduled = false
         self.begin(node)
-        self.forestall(node)
+        self.successionBugs.forestall(node)
         if self.options.bug == .forgetsPromise, self.now - node.startedAt < self.leaseLength {
             node.core!.forgetPromises()
         }
         node.core!.endTurn(now: self.options.bug == .readsByOldClock ? node.begunAt : node.instant(at: self.now))
         node.hasBegun = false
         if self.traps?.endsTurn(of: node) == true { return }
-        self.repeatDecision(of: node)
-        self.springAmbush(at: node)
+        self.successionBugs.repeatDecision(of: node)
+        self.faults.ambushes.spring(at: node)
         try self.carryOut(node)
         node.lastTurn = self.now
-        try self.checkInvariants(node)
+        try self.checks.checkInvariants(node)
         self.archive?.turned(node)
-        try self.endAccessTurn(at: node)
+        try self.access?.endTurn(at: node)
         self.armDeadline(node)
         if let (restoration, run) = node.restores { return self.restore(node, by: restoration, after: run) }
         if let anew = node.beginsAnew { return try self.beginAnew(node, after: anew.after, isLost: anew.isLost) }
@@ -72,10 +72,10 @@ extension World {
         node.lastAlive = node.wall(at: self.now)
         let isFull = if case .full = node.disk.condition { true } else { false }
         node.core!.disks.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
-        self.measureRoom(of: node)
+        self.ballast?.measureRoom(of: node)
         self.archive?.ticked(node)
         node.core!.tick()
-        self.followAccounts(at: node)
+        self.access?.followAccounts(at: node)
         self.scheduleTurn(node)
         self.after(Self.tickInterval, .tick(node.index, life: node.life))
     }
@@ -91,10 +91,10 @@ extension World {
         }
         self.trace.mix(core.effects)
         try self.invariants.note(records: core.effects.records, node: node)
-        self.noteWritten(core.effects.records)
+        self.checks.tails.noteWritten(core.effects.records)
         self.trial?.turned(core)
         self.archive?.history.note(core.effects.records)
-        self.noteAcknowledgements(of: core, node)
+        self.checks.majorities.noteAcknowledgements(of: core, node)
         if core.effects.journalTicket > 0 {
             var records: [JournalRecord] = []
             swap(&records, &core.effects.records)
@@ -115,38 +115,22 @@ extension World {
         for (to, message) in core.effects.messages { self.post(message, from: node, to: to) }
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
-        self.noteSkips(core.effects.events, node)
+        self.placed?.noteSkips(core.effects.events, node)
         for var reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             if self.traps != nil, bytes.elementsEqual(SimulatedTraps.replyToSkipped) { reply.outcome = .notWritten }
-            if self.takeForTracking(reply, bytes, node) { continue }
-            if try self.takeForShards(reply, bytes, node) || reply.outcome == .admitted { continue }
-            if try self.takePlaced(reply, bytes, node) || self.takeForDatabase(reply, bytes, node) { continue }
-            if try self.takeForFiles(reply, bytes, node) || self.takeForEvicting(reply, bytes, node) { continue }
-            if self.takeForAccess(reply, bytes, node) { continue }
-            if case .notice = reply.outcome {
-                try self.noticed(bytes, node)
-                continue
+            for load in self.loads.reversed() where reply.outcome != .admitted || load.hearsAdmissions {
+                if try load.take(reply, bytes, node) { break }
             }
-            if reply.client >= ApplicationLoad.firstClient, reply.client < SpaceLoad.firstClient {
-                try self.applicationAnswered(reply.client, bytes, reply.outcome, node)
-                continue
-            }
-            if reply.client >= SpaceLoad.firstClient {
-                self.spaceAnswered(reply.client, reply.outcome, node)
-                continue
-            }
-            try self.clientAnswered(reply.client, bytes, reply.outcome)
-            if self.options.bug == .repliesTwice { try self.clientAnswered(reply.client, bytes, reply.outcome) }
         }
-        try self.endTrackingTurn(core.effects.events, node)
+        try self.tracking?.endTurn(core.effects.events, node)
         for action in core.effects.snapshots {
-            if case .setAside(let group, let index) = action { self.noteSetAside(node, group, index) }
+            if case .setAside(let group, let index) = action { self.faults.stateFlips.noteSetAside(node, group, index) }
             if self.options.bug == .losesTails, case .keepTail(let group, let index, _, _) = action {
                 // As if it were done.
                 let life = node.life
                 self.after(1_000_000) { world in
-                    guard node.life == life, node.isRunning, !node.isPaused else { return }
+                    guard node.life == life, node.isAwake else { return }
                     world.begin(node)
                     node.core!.state.rewinder.tailKept(group, after: index, isDurable: true)
                     world.scheduleTurn(node)
@@ -160,12 +144,12 @@ extension World {
             self.add(.openIncidents(bytes, number: number), to: node)
         }
         for (group, index, kept) in core.effects.obsoleteSnapshots {
-            if index == .max { self.noteDropped(group, node) }
+            if index == .max { self.spaces?.noteDropped(group, node) }
             self.add(.removeOlder(group, than: index, keeping: kept), to: node)
         }
         for file in core.effects.rewrites { self.add(.rewrite(file, self.content(of: file, node)), to: node) }
         for event in core.effects.events { try self.took(event, node) }
-        self.forgetStatesMadeAnew(of: node)
+        self.faults.stateFlips.forgetStatesMadeAnew(of: node)
         let wantsTurn = core.effects.wantsTurn
         core.effects.removeAll()
         if wantsTurn { self.scheduleTurn(node) }

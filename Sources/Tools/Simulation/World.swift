@@ -62,79 +62,41 @@ package final class World {
     var nodes: [SimulatedNode] = []
     var network: SimulatedNetwork
     var invariants = ClusterInvariants()
-    var clients: Clients
     var phase = Phase.faults
     /// Raised by the healing: what was to be mended before is mended.
     var era = 0
-    var healedAt: Nanoseconds = 0
-    var recoveredAt: Nanoseconds = 0
-    var counts = Counts()
-    var service: ServiceWatch
-    /// When somebody led last who may answer reads (`World+FullDisks`).
-    var readableAt: Nanoseconds = 0
-    var locks = Locks()
-    var snapshotRot: [SnapshotRot] = []
-    var spaces: SpaceLoad?
-    var applications: ApplicationLoad?
-    var placed: PlacedLoad?
-    var tracking: TrackingLoad?
-    let database: DatabaseLoad?
-    var ballast: Ballast?
-    let files: FilesLoad?
-    let evicting: EvictingLoad?
-    let access: AccessLoad?
+    /// The figures of the report that are counted as things happen.
+    var counts = SimulationReport()
     var archive: SimulatedArchive?
     /// Nil in runs without such faults. Their nodes contain no crashes.
     var traps: SimulatedTraps?
     var trial: SlownessTrial?
-    var tails = Tails()
-    var ambush: Ambush?
-    var isAuditing = false
-    var rollback: PlannedRollback?
-    var succession = Succession()
-    var leases = LeaseWatch()
-    /// Members that were to lose their vote in a group and are to have it again.
-    var demoted: [(group: GroupID, node: Int)] = []
-    /// Nil where the nodes stay those of the cluster's birth.
-    var changes: NodeChanges?
     let founders: [MemberID]
 
-    struct Counts {
-        var faults = 0
-        var ambushes = 0
-        var restarts = 0
-        var installed = 0
-        var checkpoints = 0
-        var incidents = 0
-        var sickDisks = 0
-        var promises = 0
-        var detached = 0
-        var attached = 0
-        var disksLost = 0
-        var disksRestored = 0
-        var promotions = 0
-        var votingChanges = 0
-        var nodeChanges = 0
-        var rots = 0
-        var journalRots = 0
-        var fileRots = 0
-        var readErrors = 0
-        var holesFound = 0
-        var rebuilt = 0
-        var healed = 0
-        var flips = 0
-        var diverged = 0
-        var unconfirmed = 0
-        var logsClosed = 0
-        var tailsCutOff = 0
-        var alterations: UInt64 = 0
-        var writesLost = 0
-        var entriesLost = 0
-        var copiesDeleted = 0
-        var copiesBalanced = 0
-        var leadersBalanced = 0
-        var answeredWithoutCopy = 0
-    }
+    private(set) lazy var clientLoad = ClientLoad(self)
+    private(set) lazy var spaceOperator = SpaceOperator(self)
+    private(set) lazy var checks = Checks(self)
+    private(set) lazy var healing = Healing(self)
+    private(set) lazy var scrubber = SimulatedScrubber(self)
+    private(set) lazy var faults = Faults(self)
+    private(set) lazy var messageBugs = MessageBugs(self)
+    private(set) lazy var successionBugs = SuccessionBugs(self)
+
+    /// The workloads of this run, in the order in which they begin. Replies are offered to the last one first.
+    private(set) var loads: [any SimulatedLoad] = []
+    // Nil in runs without them.
+    private(set) var spaces: SpaceLoad?
+    private(set) var applications: ApplicationLoad?
+    private(set) var placed: PlacedLoad?
+    private(set) var zones: ZoneLoad?
+    private(set) var shards: ShardLoad?
+    private(set) var tracking: TrackingLoad?
+    private(set) var evicting: EvictingLoad?
+    private(set) var database: DatabaseLoad?
+    private(set) var files: FilesLoad?
+    private(set) var access: AccessLoad?
+    private(set) var changes: NodeChanges?
+    private(set) var ballast: Ballast?
 
     // The shell's numbers.
     static let tickInterval: Nanoseconds = .milliseconds(20)
@@ -160,11 +122,6 @@ package final class World {
 
     package init(_ options: SimulationOptions) {
         self.options = options
-        self.database = [.database, .moving, .filling].contains(options.workload) ? DatabaseLoad() : nil
-        self.ballast = options.workload == .filling ? Ballast() : nil
-        self.files = options.workload == .files ? FilesLoad() : nil
-        self.evicting = options.workload == .evicting ? EvictingLoad(seed: options.seed) : nil
-        self.access = options.workload == .access ? AccessLoad(seed: options.seed) : nil
         var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
@@ -175,10 +132,7 @@ package final class World {
         self.maxEvents = options.maxEventsPerSecond * seconds
         self.trace = Trace(limit: options.traceTail)
         let machines = options.nodes + (self.schedule.model[.nodeChange] > 0 ? NodeChanges.machines : 0)
-        if machines > options.nodes || self.schedule.model[.drain] > 0 { self.changes = NodeChanges() }
         self.network = SimulatedNetwork(nodes: machines, random: &random)
-        self.clients = Clients()
-        self.service = ServiceWatch(nodes: options.nodes)
         var seed = ClusterSeed(nodes: [], random: { 0 })
         seed.cluster = self.cluster
         for index in 0..<machines {
@@ -196,39 +150,49 @@ package final class World {
         self.seed = seed
         self.founders = seed.peers.map(\.member)
         self.random = random
-        for node in 0..<options.nodes {
-            for _ in 0..<options.connectionsPerNode { self.clients.addSlot(node: node) }
+        self.chooseLoads()
+    }
+
+    private func chooseLoads() {
+        func add<Load: SimulatedLoad>(_ load: Load) -> Load {
+            self.loads.append(load)
+            return load
         }
+        let workload = self.options.workload
+        let hasDatabase = [.database, .moving, .filling].contains(workload)
+        let hasOwnSpaces = workload.placesSpaces || hasDatabase || workload == .files || workload == .evicting
+        self.loads = [self.clientLoad, self.spaceOperator]
+        if !hasOwnSpaces, self.options.variation.hasPassingSpaces || self.options.bug?.concernsSpaces == true {
+            self.spaces = add(SpaceLoad(self))
+        }
+        if workload == .applications { self.applications = add(ApplicationLoad(self)) }
+        if workload.placesSpaces { self.placed = add(PlacedLoad(self)) }
+        if workload == .zoned || workload == .sharded { self.zones = add(ZoneLoad(self)) }
+        if workload == .sharded { self.shards = add(ShardLoad(self)) }
+        if workload == .tracking { self.tracking = add(TrackingLoad(self)) }
+        if workload == .evicting { self.evicting = add(EvictingLoad(self)) }
+        if hasDatabase { self.database = add(DatabaseLoad(self)) }
+        if workload == .filling { self.ballast = Ballast(self) }
+        if workload == .files { self.files = add(FilesLoad(self)) }
+        if workload == .access { self.access = add(AccessLoad(self)) }
+        if self.schedule.model[.nodeChange] + self.schedule.model[.drain] > 0 { self.changes = add(NodeChanges(self)) }
     }
 
     private func runToEnd() throws {
-        self.drawClockDrifts()
+        self.faults.clocks.drawDrifts()
         self.trial = SlownessTrial(self)
         if self.trial != nil { self.sickAfter = FailureDetector.Options().sickAfter }
         if self.options.faults[.trap] + self.options.faults[.latentTrap] > 0 { self.traps = SimulatedTraps(self) }
         self.archive = self.options.archive.map { SimulatedArchive(self, $0) }
         for node in self.nodes { self.queue.add(.start(node.index, life: 0), at: self.random.below(30_000_000)) }
-        for slot in self.clients.slots.indices {
-            self.queue.add(.client(slot), at: 20_000_000 + self.random.below(60_000_000))
+        for load in self.loads { load.begin() }
+        defer {
+            for load in self.loads { for node in self.nodes { load.processEnded(at: node) } }
+            self.faults.ambushes.giveUp()
         }
-        self.beginLeases()
-        self.beginSpaces()
-        self.beginApplications()
-        self.beginPlacement()
-        self.beginTracking()
-        self.beginEvicting()
-        self.beginDatabase()
-        defer { for node in self.nodes { self.endDatabase(at: node) } }
-        self.beginFiles()
-        defer { for node in self.nodes { self.endFiles(at: node) } }
-        self.beginAccess()
-        defer { for node in self.nodes { self.endAccess(at: node) } }
-        self.beginNodeChanges()
         for fault in self.schedule.faults { self.queue.add(.fault(fault), at: fault.time) }
         self.queue.add(.heal, at: self.options.faultTime)
-        if self.options.workload == .locks { self.watchLeader() }
-        if self.watchesReads { self.after(.seconds(1)) { try $0.watchReads() } }
-        if self.watchesService { self.after(.seconds(1)) { try $0.watchService() } }
+        self.checks.begin()
         while self.phase != .done, let (time, event) = self.queue.removeFirst() {
             self.now = max(self.now, time)
             self.step += 1
@@ -240,7 +204,7 @@ package final class World {
         guard self.phase == .done else {
             throw Violation(.terminates, "nothing is left to happen in phase \(self.phase)")
         }
-        try self.checkEnd()
+        try self.checks.checkEnd()
     }
 
     private func failure(_ violation: Violation) -> SimulationFailure {
@@ -253,50 +217,18 @@ package final class World {
     package var account: String { TraceEvent.account(story: self.trace.story, tail: self.trace.tail) }
 
     private var report: SimulationReport {
-        var report = SimulationReport(
-            seed: self.options.seed, traceHash: self.trace.hash, events: self.step, duration: self.now, operations: 0,
-            acknowledged: 0, open: 0, refused: 0, faults: self.counts.faults, ambushes: self.counts.ambushes,
-            leaders: self.invariants.leaderCount,
-            restarts: self.counts.restarts, snapshotsInstalled: self.counts.installed,
-            checkpoints: self.counts.checkpoints, incidents: self.counts.incidents,
-            sickDisks: self.counts.sickDisks, promises: self.counts.promises,
-            detached: self.counts.detached, attached: self.counts.attached,
-            disksLost: self.counts.disksLost, promotions: self.counts.promotions,
-            votingChanges: self.counts.votingChanges, nodeChanges: self.counts.nodeChanges,
-            journalsRotten: self.counts.journalRots, filesRotten: self.counts.fileRots,
-            readErrors: self.counts.readErrors,
-            holesFound: self.counts.holesFound,
-            snapshotsRotten: self.counts.rots, snapshotsRebuilt: self.counts.rebuilt, statesHealed: self.counts.healed,
-            statesFlipped: self.counts.flips, statesDiverged: self.counts.diverged,
-            snapshotsUnconfirmed: self.counts.unconfirmed, logsClosed: self.counts.logsClosed,
-            tailsCutOff: self.counts.tailsCutOff, entriesLost: self.counts.entriesLost,
-            writesLost: self.counts.writesLost, strategyChanges: self.strategyChanges,
-            recovery: self.recoveredAt - self.healedAt)
-        report.transactions = self.database?.history.count ?? 0
-        report.objects = self.files?.objects.count { $0.state != .sent } ?? 0
-        report.bucketRefusals = self.files?.cleanup.refusals ?? 0
-        report.relocations = self.files?.cleanup.relocations ?? 0
-        report.evictedKeys = self.evicting?.evictedKeys ?? 0
-        report.revocations = self.access?.revocations ?? 0
-        report.keyRotations = self.access?.rotations ?? 0
+        var report = self.counts
+        report.seed = self.options.seed
+        report.traceHash = self.trace.hash
+        report.events = self.step
+        report.duration = self.now
+        report.leaders = self.invariants.leaderCount
+        report.strategyChanges = self.spaceOperator.strategyChanges
+        report.recovery = self.healing.recoveredAt - self.healing.healedAt
         report.archive = self.archive?.report
         report.traps = self.traps?.report ?? TrapReport()
         report.hasPassedTrial = self.trial?.isPassed == true
-        report.turnsWithLease = self.leases.turnsWithLease
-        report.disksRestored = self.counts.disksRestored
-        report.copiesDeleted = self.counts.copiesDeleted
-        report.copiesBalanced = self.counts.copiesBalanced
-        report.leadersBalanced = self.counts.leadersBalanced
-        report.invalidatedKeys = self.tracking?.invalidatedKeys ?? 0
-        report.answeredWithoutCopy = self.counts.answeredWithoutCopy
-        for operation in self.clients.operations {
-            report.operations += 1
-            switch operation.outcome {
-            case .done, .number, .value: report.acknowledged += 1
-            case .pending, .unknown, .lost: report.open += 1
-            case .refused: report.refused += 1
-            }
-        }
+        for load in self.loads { load.add(to: &report) }
         return report
     }
 
@@ -330,32 +262,31 @@ package final class World {
             guard node.life == connection.lives[end], node.isRunning else { return }
             if node.isPaused { return node.deferred.append(event) }
             if case .handshakeTimeout = event, connection.states[end] != .handshaking { return }
-            var isTimedOut = false
-            if case .handshakeTimeout = event {
-                self.send(.end, connection, from: end)
-                isTimedOut = true
-            }
+            let isTimedOut = if case .handshakeTimeout = event { true } else { false }
+            if isTimedOut { self.send(.end, connection, from: end) }
             self.connectionEnded(node, connection, end, isTimedOut: isTimedOut)
         case .start(let at, let life):
             let node = self.nodes[at]
             guard node.life == life, !node.isRunning, !node.isOutside, !node.hasLeft else { return }
             try self.start(self.nodes[at])
         case .kill(let at, let life):
-            if self.nodes[at].life == life, self.nodes[at].isRunning { self.killAtElection(self.nodes[at]) }
+            if self.nodes[at].life == life, self.nodes[at].isRunning {
+                self.faults.processes.killAtElection(self.nodes[at])
+            }
         case .resume(let at, let life):
             if self.nodes[at].life == life { self.resume(self.nodes[at]) }
         case .mend(let from, let to, let era):
             if era == self.era { self.mend(from, to) }
         case .client(let slot):
-            try self.clientActs(slot)
+            try self.clientLoad.act(slot)
         case .fault(let fault):
-            try self.inject(fault)
+            try self.faults.inject(fault)
         case .call(let body):
             try body(self)
         case .heal:
-            self.heal()
+            self.healing.heal()
         case .poll:
-            try self.poll()
+            try self.healing.poll()
         }
     }
 
@@ -371,7 +302,7 @@ package final class World {
         case .dialPause(_, _, let to): self.dial(node, self.nodes[to], node.peers[to].dialling.pauseOver())
         case .dialEnded(_, _, let to, let number, let outcome):
             self.dialEnded(node, self.nodes[to], number: number, outcome)
-        case .submit(_, _, let operation, let slot): try self.submit(operation, slot, node)
+        case .submit(_, _, let operation, let slot): try self.clientLoad.submit(operation, slot, node)
         default: break
         }
     }

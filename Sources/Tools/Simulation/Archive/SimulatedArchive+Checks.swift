@@ -82,7 +82,7 @@ extension SimulatedArchive {
 
     /// A node deletes these chunks on purpose.
     func noteRemoval(of names: [ChunkName], from disk: SimulatedChunks) {
-        let others = self.world.present.map(self.world.chunks).filter { $0 !== disk }
+        let others = self.world.present.map(self.world.files!.chunks).filter { $0 !== disk }
         for chunk in disk.held where names.contains(chunk.name) && !others.contains(where: { $0.holds(chunk) }) {
             self.collected.insert(chunk.name)
         }

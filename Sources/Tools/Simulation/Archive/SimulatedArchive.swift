@@ -138,9 +138,8 @@ final class SimulatedArchive {
         if let shortfall = self.shortfall {
             // Before that, the cluster's own checks tell better what is wrong.
             guard self.goal != nil || self.promotion != nil else { return }
-            guard self.world.now - self.world.healedAt > Self.patience + self.world.options.recoveryBound / 2 else {
-                return
-            }
+            guard self.world.now - self.world.healing.healedAt > Self.patience + self.world.options.recoveryBound / 2
+            else { return }
             throw Violation(.archiveCatchesUp, shortfall)
         }
         try self.checkEnd()

@@ -152,7 +152,7 @@ final class SimulatedUploader {
         let wanted = chunks.filter { !self.archive.target.chunks.contains($0) }
         guard !wanted.isEmpty, self.world.now - since < Self.chunkPatience else { return done(wanted) }
         self.askAll { node in
-            wanted.filter(self.world.chunks(of: node).holds)
+            wanted.filter(self.world.files!.chunks(of: node).holds)
         } done: { replies in
             let found = replies.flatMap(\.answer)
             guard !found.isEmpty else {

@@ -53,7 +53,7 @@ struct ClientHistory {
         }
     }
 
-    /// What a request writes is its number; see `World.submit`.
+    /// What a request writes is its number; see `ClientLoad.submit`.
     private static func command(_ number: Int, _ operation: Operation) -> CacheCommand? {
         switch operation.kind {
         case .get: .get

@@ -152,18 +152,3 @@ struct ClusterInvariants {
         }
     }
 }
-
-extension World {
-    func checkInvariants(_ node: SimulatedNode) throws {
-        guard let core = node.core else { return }
-        try self.invariants.check(core, of: node, maxLogBytes: self.maxLogBytes)
-        try self.checkMajorities(of: core, node)
-        try self.checkSuccession(node)
-        try self.checkLeases(of: core, node)
-        try self.checkEvictions(of: core, node)
-        do { try core.checkInvariants() } catch {
-            throw Violation(.partsAreConsistent, "node \(node.number): \(error)")
-        }
-        self.notePledges(of: core, node)
-    }
-}

@@ -1,4 +1,3 @@
-import Cache
 import NodeCore
 import Replication
 
@@ -140,41 +139,5 @@ package struct HistoryCheck {
             try check(value, self.describe(number))
         }
         if let final { try check(final, "the final value") }
-    }
-}
-
-extension World {
-    /// When all is quiet: states, ledgers and the clients' history.
-    func checkEnd() throws {
-        try self.checkSpaces()
-        try self.checkPlacedSpaces()
-        try self.checkTrackedValues()
-        try self.checkApplications()
-        try self.checkDatabase()
-        try self.checkFiles()
-        for group in self.groupsOfAll ?? Self.groups {
-            let digests = self.present.map { $0.core?.stateDigest(group) }
-            guard digests.allSatisfy({ $0 == digests[0] }) else {
-                throw Violation(.equalStates, "group \(group) differs at the end")
-            }
-        }
-        let ledgers = self.present.map { $0.core?.incidentsJSON() ?? [] }
-        guard ledgers.allSatisfy({ $0 == ledgers[0] }) else {
-            throw Violation(.equalLedgers, "the ledgers of incidents differ")
-        }
-        self.counts.incidents = self.present[0].core?.incidentCount ?? 0
-        var finals: [[UInt8]?] = []
-        for key in Clients.keys {
-            let command = CommandCoding.encode(.get, [key.name])
-            let reply = command.withUnsafeBytes { self.holders(of: .default)[0].core!.localRead($0) }
-            guard case .value(let value)? = Clients.outcome(.get, reply[...], .answered) else {
-                throw Violation(
-                    .repliesInOrder, "a read at the end is answered with \(reply.count) bytes of no known form")
-            }
-            finals.append(value)
-        }
-        try HistoryCheck(self.clients.operations, lost: try self.checkTails()).check(finals: finals)
-        try self.checkQuarantine(finals)
-        if self.watchesService { try self.checkGivenUp(finals) }
     }
 }

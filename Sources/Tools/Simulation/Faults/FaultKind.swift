@@ -35,14 +35,14 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case clockJump = "clock-jump"
     case clockDrift = "clock-drift"
     case tornSector = "torn-sector"
-    /// Within the bounds of `World+SnapshotRot`.
+    /// Within the bounds of `SnapshotRot`.
     case snapshotRot = "snapshot-rot"
-    /// Within the bounds of `World+StateFlips`.
+    /// Within the bounds of `StateFlips`.
     case stateFlip = "state-flip"
-    /// Within the bounds of `World+JournalRot`.
+    /// Within the bounds of `SegmentRot`.
     case journalRot = "journal-rot"
     case snapshotErrors = "snapshot-errors"
-    /// Within the bounds of `World+FileRot`.
+    /// Within the bounds of `FileRot`.
     case fileRot = "file-rot"
     /// Within the bounds of rot.
     case readErrors = "read-errors"
@@ -51,13 +51,13 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case deadConnection = "dead-connection"
     /// Only where a leader may acknowledge what others lack.
     case heldLog = "held-log"
-    /// Within the bound of `World+Twins`.
+    /// Within the bound of `Twins`.
     case twin
-    /// Reads are watched meanwhile, where little else goes wrong (`World+FullDisks`).
+    /// Reads are watched meanwhile, where little else goes wrong (`ReadCheck`).
     case fullDisks = "full-disks"
     case ambush
     case deathAfterRot = "death-after-rot"
-    /// Service is watched meanwhile, where little else goes wrong (`World+Service`).
+    /// Service is watched meanwhile, where little else goes wrong (`ServiceCheck`).
     case outage
     // These three come with `Workload.files`.
     case deletedChunks = "deleted-chunks"
@@ -65,19 +65,19 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case drain
     case brokenLink = "broken-link"
     case distantNodes = "distant-nodes"
-    /// Within the bounds of `World+Rollback`.
+    /// Within the bounds of `RollbackFaults`.
     case rollback
-    /// Within the bounds of `World+DeletedFiles`.
+    /// Within the bounds of `DeletedFiles`.
     case deletedSegment = "deleted-segment"
     case quarantineRot = "quarantine-rot"
-    /// See `World+Audit`.
+    /// See `AuditedFaults`.
     case audited
-    // See `World+Laggards`.
+    // See `Laggards`.
     case rotAfterLag = "rot-after-lag"
     case sharedTail = "shared-tail"
     case pauseAtRestore = "pause-at-restore"
     case cutAtSeal = "cut-at-seal"
-    // These come with leases (`World+LeaseFaults`).
+    // These come with leases (`LeaseFaults`).
     case lateGrants = "late-grants"
     case forgetfulVoter = "forgetful-voter"
     case pauseInTurn = "pause-in-turn"
@@ -97,7 +97,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
 struct FaultDefinition {
     /// Does it to a world. Whatever it draws, it draws from the given source, so that a fault stays the same when others
     /// are left out of the run.
-    typealias Injection = (World) -> (inout Random) throws -> Void
+    typealias Injection = (Faults, inout Random) throws -> Void
 
     /// Of an injected kind: how often it comes, relative to the others. Of a standing one: how many of a thousand
     /// occasions.
@@ -113,6 +113,11 @@ struct FaultDefinition {
         Self(weight: weight, explanation: explanation, inject: inject)
     }
 
+    /// The same, but only where it is named.
+    static func optional(_ weight: UInt64, _ explanation: String, _ inject: @escaping Injection) -> Self {
+        Self(weight: weight, explanation: explanation, inject: inject, isOptional: true)
+    }
+
     /// A fault that hits some part of the occasions for it.
     static func standing(_ perThousand: UInt64, _ explanation: String, isOptional: Bool = false) -> Self {
         Self(weight: perThousand, explanation: explanation, inject: nil, isOptional: isOptional)
@@ -124,206 +129,197 @@ extension FaultKind {
     var definition: FaultDefinition {
         switch self {
         case .processCrash:
-            .injected(5, "a process is killed, at any write; its page cache survives", World.injectProcessCrash)
+            .injected(5, "a process is killed, at any write; its page cache survives") { $0.processes.injectCrash(&$1) }
         case .powerCut:
-            .injected(
-                5, "a machine loses power: of what was not synced each sector is old or new", World.injectPowerCut)
+            .injected(5, "a machine loses power: of what was not synced each sector is old or new") {
+                $0.processes.injectPowerCut(&$1)
+            }
         case .totalPowerCut:
-            .injected(1, "all machines lose power at once", World.injectTotalPowerCut)
+            .injected(1, "all machines lose power at once") { $0.processes.injectTotalPowerCut(&$1) }
         case .gracefulStop:
-            .injected(2, "a node is asked to stop, and is started again", World.injectGracefulStop)
+            .injected(2, "a node is asked to stop, and is started again") { $0.processes.injectGracefulStop(&$1) }
         case .pause:
-            .injected(4, "a process stands still, and goes on", World.injectPause)
+            .injected(4, "a process stands still, and goes on") { $0.processes.injectPause(&$1) }
         case .partition:
-            .injected(4, "one side of the cluster against the other, both ways", World.injectPartition)
+            .injected(4, "one side of the cluster against the other, both ways") { $0.network.injectPartition(&$1) }
         case .partialPartition:
-            .injected(3, "some pairs cannot talk to each other, both ways; others can", World.injectPartialPartition)
+            .injected(3, "some pairs cannot talk to each other, both ways; others can") {
+                $0.network.injectPartialPartition(&$1)
+            }
         case .flappingLink:
-            .injected(2, "a pair is cut and whole again, many times over", World.injectFlappingLink)
+            .injected(2, "a pair is cut and whole again, many times over") { $0.network.injectFlappingLink(&$1) }
         case .clockJump:
-            .injected(
-                2, "a wall clock jumps, or all do, ahead or back, up to an hour; mostly it is set right soon",
-                World.injectClockJump)
+            .injected(2, "a wall clock jumps, or all do, ahead or back, up to an hour; mostly it is set right soon") {
+                $0.clocks.injectJump(&$1)
+            }
         case .oneWayCut:
-            .injected(4, "what one node says to another does not arrive; the other way is open", World.injectOneWayCut)
+            .injected(4, "what one node says to another does not arrive; the other way is open") {
+                $0.network.injectOneWayCut(&$1)
+            }
         case .connectionDrop:
-            .injected(5, "a connection is reset", World.injectConnectionDrop)
+            .injected(5, "a connection is reset") { $0.network.injectConnectionDrop(&$1) }
         case .slowLink:
-            .injected(3, "messages from one node to another take longer", World.injectSlowLink)
+            .injected(3, "messages from one node to another take longer") { $0.network.injectSlowLink(&$1) }
         case .slowDisk:
-            .injected(3, "a disk takes longer, up to two seconds a sync", World.injectSlowDisk)
+            .injected(3, "a disk takes longer, up to two seconds a sync") { $0.sickDisks.injectSlowDisk(&$1) }
         case .failedSync:
-            .injected(
-                2, "one or two syncs fail; their pages count as clean and go with the power", World.injectFailedSync)
+            .injected(2, "one or two syncs fail; their pages count as clean and go with the power") {
+                $0.sickDisks.injectFailedSync(&$1)
+            }
         case .fullDisk:
-            .injected(2, "a disk has no room for new files, for a while", World.injectFullDisk)
+            .injected(2, "a disk has no room for new files, for a while") { $0.sickDisks.injectFullDisk(&$1) }
         case .readOnlyDisk:
-            .injected(1, "a disk takes no write, for a while", World.injectReadOnlyDisk)
+            .injected(1, "a disk takes no write, for a while") { $0.sickDisks.injectReadOnlyDisk(&$1) }
         case .writeErrors:
-            .injected(1, "writes fail half-way, for a while", World.injectWriteErrors)
+            .injected(1, "writes fail half-way, for a while") { $0.sickDisks.injectWriteErrors(&$1) }
         case .syncErrors:
-            .injected(1, "every sync fails and loses its pages, for a while", World.injectSyncErrors)
+            .injected(1, "every sync fails and loses its pages, for a while") { $0.sickDisks.injectSyncErrors(&$1) }
         case .stuckDisk:
-            .injected(1, "nothing asked of a disk returns, for a while", World.injectStuckDisk)
+            .injected(1, "nothing asked of a disk returns, for a while") { $0.sickDisks.injectStuckDisk(&$1) }
         case .clientDisconnect:
-            .injected(2, "a client goes away with requests under way", World.injectClientDisconnect)
+            .injected(2, "a client goes away with requests under way") { $0.world.clientLoad.injectDisconnect(&$1) }
         case .transfer:
-            .injected(2, "a leader is asked to hand over", World.injectTransfer)
+            .injected(2, "a leader is asked to hand over") { $0.votes.injectTransfer(&$1) }
         case .membershipChange:
-            .injected(2, "a voter of a group loses its vote, or has it again", World.injectMembershipChange)
+            .injected(2, "a voter of a group loses its vote, or has it again") { $0.votes.injectChange(&$1) }
         case .nodeChange:
-            FaultDefinition(
-                weight: 12, explanation: "a node joins, leaves, is drained or gives its place to another",
-                inject: World.injectNodeChange, isOptional: true)
+            .optional(12, "a node joins, leaves, is drained or gives its place to another") {
+                $0.world.changes?.injectNodeChange(&$1)
+            }
         case .strategyChange:
-            FaultDefinition(
-                weight: 6, explanation: "a space is to recover by another strategy", inject: World.injectStrategyChange,
-                isOptional: true)
+            .optional(6, "a space is to recover by another strategy") {
+                $0.world.spaceOperator.injectStrategyChange(&$1)
+            }
         case .wipe:
-            .injected(1, "a disk is emptied while its node is down", World.injectWipe)
+            .injected(1, "a disk is emptied while its node is down") { $0.lostDisks.injectWipe(&$1) }
         case .oldCopy:
-            .injected(2, "a copy of a disk is made; or put back, while its node is down", World.injectOldCopy)
+            .injected(2, "a copy of a disk is made; or put back, while its node is down") {
+                $0.lostDisks.injectOldCopy(&$1)
+            }
         case .snapshotRot:
-            .injected(3, "a snapshot's file at rest rots", World.injectSnapshotRot)
+            .injected(3, "a snapshot's file at rest rots") { $0.snapshotRot.inject(&$1) }
         case .stateFlip:
-            .injected(
-                3, "a replica's state goes wrong in memory: a bit of it, or a command too many", World.injectStateFlip)
+            .injected(3, "a replica's state goes wrong in memory: a bit of it, or a command too many") {
+                $0.stateFlips.inject(&$1)
+            }
         case .journalRot:
-            .injected(3, "a segment of a journal at rest rots", World.injectJournalRot)
+            .injected(3, "a segment of a journal at rest rots") { $0.journalRot.inject(&$1) }
         case .snapshotErrors:
-            FaultDefinition(
-                weight: 6, explanation: "a disk takes no snapshots, for a while; all else it takes",
-                inject: World.injectSnapshotErrors, isOptional: true)
+            .optional(6, "a disk takes no snapshots, for a while; all else it takes") { $0.snapshotErrors.inject(&$1) }
         case .fileRot:
-            .injected(
-                3, "a small file at rest rots: identity, others' runs, incidents, seed, reserve", World.injectFileRot)
+            .injected(3, "a small file at rest rots: identity, others' runs, incidents, seed, reserve") {
+                $0.fileRot.inject(&$1)
+            }
         case .readErrors:
-            .injected(2, "a sector cannot be read, for a while or until it is written again", World.injectReadErrors)
+            .injected(2, "a sector cannot be read, for a while or until it is written again") {
+                $0.readErrors.inject(&$1)
+            }
         case .streamCut:
-            FaultDefinition(
-                weight: 6, explanation: "streams to or from a node are lost, and datagrams arrive",
-                inject: World.injectStreamCut, isOptional: true)
+            .optional(6, "streams to or from a node are lost, and datagrams arrive") { $0.network.injectStreamCut(&$1) }
         case .datagramCut:
-            FaultDefinition(
-                weight: 3, explanation: "datagrams from one node to another are lost, and streams arrive",
-                inject: World.injectDatagramCut, isOptional: true)
+            .optional(3, "datagrams from one node to another are lost, and streams arrive") {
+                $0.network.injectDatagramCut(&$1)
+            }
         case .deadConnection:
-            FaultDefinition(
-                weight: 4, explanation: "a connection carries nothing any more, and does not end; new ones work",
-                inject: World.injectDeadConnection, isOptional: true)
+            .optional(4, "a connection carries nothing any more, and does not end; new ones work") {
+                $0.network.injectDeadConnection(&$1)
+            }
         case .heldLog:
-            FaultDefinition(
-                weight: 8, explanation: "a primary's log reaches nobody for a moment, then its power goes",
-                inject: World.injectHeldLog, isOptional: true)
+            .optional(8, "a primary's log reaches nobody for a moment, then its power goes") {
+                $0.laggards.injectHeldLog(&$1)
+            }
         case .twin:
-            FaultDefinition(
-                weight: 8, explanation: "a second process comes under a living node's number", inject: World.injectTwin,
-                isOptional: true)
+            .optional(8, "a second process comes under a living node's number") { $0.twins.inject(&$1) }
         case .fullDisks:
-            FaultDefinition(
-                weight: 4, explanation: "all disks become full within moments, for a while",
-                inject: World.injectFullDisks, isOptional: true)
+            .optional(4, "all disks become full within moments, for a while") { $0.sickDisks.injectFullDisks(&$1) }
         case .ambush:
-            FaultDefinition(
-                weight: 4, explanation: "a change of primary or of strategy, and a second fault in the midst of it",
-                inject: World.injectAmbush, isOptional: true)
+            .optional(4, "a change of primary or of strategy, and a second fault in the midst of it") {
+                $0.ambushes.inject(&$1)
+            }
         case .outage:
-            FaultDefinition(
-                weight: 4, explanation: "several nodes die within moments, and one of them stays away for long",
-                inject: World.injectOutage, isOptional: true)
+            .optional(4, "several nodes die within moments, and one of them stays away for long") {
+                $0.processes.injectOutage(&$1)
+            }
         case .deletedChunks:
-            FaultDefinition(
-                weight: 4, explanation: "files of chunks are deleted under a node", inject: World.injectDeletedChunks,
-                isOptional: true)
+            .optional(4, "files of chunks are deleted under a node") { $0.world.files?.injectDeletedChunks(&$1) }
         case .disksInTurn:
-            FaultDefinition(
-                weight: 2, explanation: "all disks are replaced, each as soon as the one before votes",
-                inject: World.injectDisksInTurn, isOptional: true)
+            .optional(2, "all disks are replaced, each as soon as the one before votes") {
+                $0.lostDisks.injectDisksInTurn(&$1)
+            }
         case .drain:
-            FaultDefinition(
-                weight: 3, explanation: "a node is drained, or its drain is undone", inject: World.injectDrain,
-                isOptional: true)
+            .optional(3, "a node is drained, or its drain is undone") { $0.world.changes?.injectDrain(&$1) }
         case .brokenLink:
-            FaultDefinition(
-                weight: 4, explanation: "one pair of nodes cannot talk for seconds; both reach all others",
-                inject: World.injectBrokenLink, isOptional: true)
+            .optional(4, "one pair of nodes cannot talk for seconds; both reach all others") {
+                $0.network.injectBrokenLink(&$1)
+            }
         case .distantNodes:
-            FaultDefinition(
-                weight: 2, explanation: "all links take up to 150 ms each way, for seconds",
-                inject: World.injectDistantNodes, isOptional: true)
+            .optional(2, "all links take up to 150 ms each way, for seconds") { $0.network.injectDistantNodes(&$1) }
         case .rollback:
-            FaultDefinition(
-                weight: 6, explanation: "a majority's disks are put back to copies of different moments",
-                inject: World.injectRollback, isOptional: true)
+            .optional(6, "a majority's disks are put back to copies of different moments") { $0.rollback.inject(&$1) }
         case .deletedSegment:
-            FaultDefinition(
-                weight: 2, explanation: "the newest file of a journal is deleted while its node is down",
-                inject: World.injectDeletedSegment, isOptional: true)
+            .optional(2, "the newest file of a journal is deleted while its node is down") {
+                $0.deletedFiles.injectDeletedSegment(&$1)
+            }
         case .quarantineRot:
-            FaultDefinition(
-                weight: 4, explanation: "a file of the quarantine is deleted or corrupted",
-                inject: World.injectQuarantineRot, isOptional: true)
+            .optional(4, "a file of the quarantine is deleted or corrupted") {
+                $0.deletedFiles.injectQuarantineRot(&$1)
+            }
         case .audited:
-            FaultDefinition(
-                weight: 1,
-                explanation: "one fault at a time, which the ledger must record correctly; needs 1,000 ticks",
-                inject: World.injectAudited, isOptional: true)
+            .optional(1, "one fault at a time, which the ledger must record correctly; needs 1,000 ticks") {
+                $0.audited.inject(&$1)
+            }
         case .rotAfterLag:
-            FaultDefinition(
-                weight: 4, explanation: "entries that one follower lacks rot on another, and the leader dies",
-                inject: World.injectRotAfterLag, isOptional: true)
+            .optional(4, "entries that one follower lacks rot on another, and the leader dies") {
+                $0.laggards.injectRotAfterLag(&$1)
+            }
         case .sharedTail:
-            FaultDefinition(
-                weight: 4, explanation: "a leader's log reaches one follower only, then both lose power",
-                inject: World.injectSharedTail, isOptional: true)
+            .optional(4, "a leader's log reaches one follower only, then both lose power") {
+                $0.laggards.injectSharedTail(&$1)
+            }
         case .cutAtSeal:
-            FaultDefinition(
-                weight: 4, explanation: "a leader is cut off when it has sealed its log for a change of strategy",
-                inject: World.injectCutAtSeal, isOptional: true)
+            .optional(4, "a leader is cut off when it has sealed its log for a change of strategy") {
+                $0.ambushes.injectCutAtSeal(&$1)
+            }
         case .lateGrants:
-            FaultDefinition(
-                weight: 3, explanation: "a leader is cut off, and the grants of its last lease arrive late",
-                inject: World.injectLateGrants, isOptional: true)
+            .optional(3, "a leader is cut off, and the grants of its last lease arrive late") {
+                $0.leases.injectLateGrants(&$1)
+            }
         case .forgetfulVoter:
-            FaultDefinition(
-                weight: 3, explanation: "the only voter that granted a lease restarts, and its leader is cut off",
-                inject: World.injectForgetfulVoter, isOptional: true)
+            .optional(3, "the only voter that granted a lease restarts, and its leader is cut off") {
+                $0.leases.injectForgetfulVoter(&$1)
+            }
         case .pauseInTurn:
-            FaultDefinition(
-                weight: 4, explanation: "a process reads its clock, and stands still before it reads its sockets",
-                inject: World.injectPauseInTurn, isOptional: true)
+            .optional(4, "a process reads its clock, and stands still before it reads its sockets") {
+                $0.leases.injectPauseInTurn(&$1)
+            }
         case .readsChange:
-            FaultDefinition(
-                weight: 2, explanation: "a space goes back to reads by quorum for a moment",
-                inject: World.injectReadsChange, isOptional: true)
+            .optional(2, "a space goes back to reads by quorum for a moment") {
+                $0.world.spaceOperator.injectReadsChange(&$1)
+            }
         case .trap:
-            FaultDefinition(
-                weight: 8, explanation: "a command crashes one, some or all replicas",
-                inject: { world in { world.traps?.injectTrap(&$0) } }, isOptional: true)
+            .optional(8, "a command crashes one, some or all replicas") { $0.world.traps?.injectTrap(&$1) }
         case .latentTrap:
-            FaultDefinition(
-                weight: 3, explanation: "a command is answered, and crashes the replicas that replay it",
-                inject: { world in { world.traps?.injectLatentTrap(&$0) } }, isOptional: true)
+            .optional(3, "a command is answered, and crashes the replicas that replay it") {
+                $0.world.traps?.injectLatentTrap(&$1)
+            }
         case .narrowLink:
-            FaultDefinition(
-                weight: 3, explanation: "the link to a node carries 0.25 to 8 Mbit/s, for seconds",
-                inject: World.injectNarrowLink, isOptional: true)
+            .optional(3, "the link to a node carries 0.25 to 8 Mbit/s, for seconds") {
+                $0.network.injectNarrowLink(&$1)
+            }
         case .lastingSlowDisk:
-            FaultDefinition(
-                weight: 3, explanation: "every sync of a disk takes up to 2 s, for seconds",
-                inject: World.injectLastingSlowDisk, isOptional: true)
+            .optional(3, "every sync of a disk takes up to 2 s, for seconds") {
+                $0.sickDisks.injectLastingSlowDisk(&$1)
+            }
         case .catchUp:
-            FaultDefinition(
-                weight: 3, explanation: "alone: a node catches up over a narrow link; needs 1,200 ticks",
-                inject: { world in { world.trial?.injectCatchUp(&$0) } }, isOptional: true)
+            .optional(3, "alone: a node catches up over a narrow link; needs 1,200 ticks") {
+                $0.world.trial?.injectCatchUp(&$1)
+            }
         case .oneSickDisk:
-            FaultDefinition(
-                weight: 3, explanation: "alone: one disk stays slow, full or failing; needs 1,200 ticks",
-                inject: { world in { world.trial?.injectSickDisk(&$0) } }, isOptional: true)
+            .optional(3, "alone: one disk stays slow, full or failing; needs 1,200 ticks") {
+                $0.world.trial?.injectSickDisk(&$1)
+            }
         case .allDisksSlow:
-            FaultDefinition(
-                weight: 3, explanation: "alone: all syncs take up to 3 s; needs 1,500 ticks",
-                inject: { world in { world.trial?.injectSlowDisks(&$0) } }, isOptional: true)
+            .optional(3, "alone: all syncs take up to 3 s; needs 1,500 ticks") { $0.world.trial?.injectSlowDisks(&$1) }
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:
@@ -345,14 +341,6 @@ extension FaultKind {
                 1000, "the power cuts a write within a block of 4 KiB: sectors of 512 bytes are old or new, each",
                 isOptional: true)
         }
-    }
-
-    /// What ends the faults that are still under way, before progress is demanded; in this order.
-    static var healings: [(World) -> () -> Void] {
-        [
-            World.healPauses, World.healNetwork, World.healDisks, World.healSickDisks, World.healSnapshotErrors,
-            World.healClocks,
-        ]
     }
 
     /// What it does, in half a sentence.

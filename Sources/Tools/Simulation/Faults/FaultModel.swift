@@ -243,7 +243,7 @@ package struct FaultModel: Sendable, Equatable {
         if strategy.fateOfTail == .quarantined, self[.powerCut] > 0 {
             model[.heldLog] = max(self[.heldLog], FaultKind.heldLog.definition.weight)
         }
-        if seed % 3 == 1, self[.membershipChange] > 0 {
+        if Variation(seed: seed).changesStrategies, self[.membershipChange] > 0 {
             model[.strategyChange] = max(self[.strategyChange], FaultKind.strategyChange.definition.weight)
         }
         return model

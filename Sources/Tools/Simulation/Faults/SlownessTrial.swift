@@ -111,7 +111,7 @@ final class SlownessTrial {
         let sync = condition == .well ? Self.slowSync(&draw) : 0
         self.isQuiet = draw.chance(1, in: 2)
         self.after(.seconds(3)) {
-            self.world.sicken(node, condition, for: .seconds(3600))
+            self.world.faults.sickDisks.sicken(node, condition, for: .seconds(3600))
             node.slowSync = sync
             // A node notices its disk when it writes, which may be for another space.
             self.world.begin(other)

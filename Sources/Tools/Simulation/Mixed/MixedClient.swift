@@ -83,6 +83,6 @@ final class MixedClient {
     func check(at node: SimulatedNode) throws {
         guard let small = self.world.files?.small else { return }
         let world = self.world
-        try self.workload.check(BucketReader(ask: { world.ask($0, at: node) }, bytes: small.bytes), at: nil)
+        try self.workload.check(BucketReader(ask: { world.files!.ask($0, at: node) }, bytes: small.bytes), at: nil)
     }
 }

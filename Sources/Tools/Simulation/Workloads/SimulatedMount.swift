@@ -29,7 +29,7 @@ final class SimulatedMount {
     private func pause(_ thread: UInt8, before step: UInt32) {
         self.world.after(self.world.random.below(.milliseconds(150))) { world in
             guard self.unserved.contains(thread) else { return }
-            if world.hasMountSessions { self.change(thread, step) } else { self.pause(thread, before: step) }
+            if world.files!.hasMountSessions { self.change(thread, step) } else { self.pause(thread, before: step) }
         }
     }
 

@@ -1,0 +1,39 @@
+import Replication
+
+/// Wall clocks that jump, and clocks that drift.
+final class ClockFaults: WorldPart {
+    func injectJump(_ draw: inout Random) {
+        let node = self.anyNode(&draw)
+        let distance = draw.below(draw.chance(1, in: 2) ? .seconds(1) : .seconds(3600))
+        let isAhead = draw.chance(1, in: 2)
+        // All follow one time server, which is wrong for a moment.
+        let areAll = draw.chance(1, in: 4)
+        let length = areAll || draw.chance(2, in: 3) ? Self.length(&draw) : nil
+        let nodes = areAll ? self.present : [node]
+        for node in nodes { self.moveClock(of: node, by: distance, isAhead: isAhead) }
+        guard let length else { return }
+        let era = self.world.era
+        self.after(length) {
+            guard self.world.era == era else { return }
+            for node in nodes { self.moveClock(of: node, by: distance, isAhead: !isAhead) }
+        }
+    }
+
+    private func moveClock(of node: SimulatedNode, by distance: Nanoseconds, isAhead: Bool) {
+        self.note(.clockJump, node, distance, isAhead ? 1 : 0)
+        self.world.archive?.hasClockJumped = true
+        if isAhead { node.wallOffset += distance } else { node.wallOffset -= distance }
+    }
+
+    /// Somebody has looked at the incidents, and starts the time servers.
+    func heal() {
+        for node in self.nodes { node.wallOffset = World.beginningOfTime + .milliseconds(100) * UInt64(node.index) }
+    }
+
+    /// Once for each machine, before anything happens: how far its clocks are off, in parts of a million.
+    func drawDrifts() {
+        for node in self.nodes where self.world.happens(.clockDrift) {
+            node.drift = Int64(self.world.random.below(20_001)) - 10_000
+        }
+    }
+}

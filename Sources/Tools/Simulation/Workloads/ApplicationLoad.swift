@@ -1,0 +1,253 @@
+import Cache
+import NodeCore
+import Replication
+
+/// What applications do beyond strings (`Workload.applications`): a queue of jobs whose workers wait, messages, scripts, and values
+/// of many elements. A job is handed out once and none is lost; every node hears all messages, in one order; and all states are
+/// equal, as ever.
+final class ApplicationLoad: WorldPart, SimulatedLoad {
+    enum Question {
+        case push(Int)
+        /// So many jobs at most.
+        case pop(Int)
+        /// Its worker waits where there is none.
+        case wait
+        case message(Int)
+        case other
+    }
+
+    private lazy var random = Random(seed: self.options.seed ^ 0x6170_7073)
+    private var open: [ClientID: Question] = [:]
+    private var lastClient = ApplicationLoad.firstClient
+    /// Jobs and messages, each with a number of its own.
+    private var made = 0
+    private var pushed: Set<Int> = []
+    private var handedOut: Set<Int> = []
+    private var handedOutAgain = 0
+    /// Where entries may be cut off the log has no one order: what each node has heard since its clients were last disconnected.
+    private var heardSinceGap: [Int: (life: Int, messages: Set<Int>)] = [:]
+    /// By node: workers that wait there, and the process that they are connected to.
+    private lazy var waiting: [(count: Int, life: Int)] = self.nodes.map { _ in (0, 0) }
+    /// Messages in the order of the log, and how many of them each node's present process has heard; nil: it has heard none yet.
+    private var messages: [Int] = []
+    private lazy var heard: [(count: Int?, life: Int)] = self.nodes.map { _ in (nil, 0) }
+
+    /// Below those of the spaces' clients.
+    private static let firstClient: ClientID = 1 << 61
+    static let jobs = Array("jobs".utf8)
+    /// For ever.
+    static let wait = [ApplicationLoad.jobs, Array("0".utf8)]
+
+    func begin() { self.after(.milliseconds(300)) { self.act() } }
+
+    private func act() {
+        guard self.phase == .faults else { return }
+        let node = self.anyNode(&self.random)
+        let count = 1 + self.random.below(6)
+        let pause = self.random.below(.milliseconds(25))
+        self.after(.milliseconds(1) + pause) { self.act() }
+        guard node.takesRequests else { return }
+        for _ in 0..<count { self.actAsApplication(at: node) }
+    }
+
+    private func actAsApplication(at node: SimulatedNode) {
+        func word(_ text: String) -> [UInt8] { Array(text.utf8) }
+        let draw = self.random.below(20)
+        let number = self.random.below(400)
+        self.made += 1
+        let made = self.made
+        let jobs = Self.jobs
+        switch draw {
+        case 0..<5: self.ask(.push(made), .rpush, [jobs, word("job:\(made)")], node)
+        case 5, 6: self.ask(.pop(3), .lpop, [jobs, word("3")], node)
+        case 7, 8: self.ask(.wait, .blpop, Self.wait, node)
+        case 9, 10: self.ask(.message(made), .publish, [word("news"), word("\(made)")], node)
+        case 11, 12: self.ask(.other, .sadd, [word("tags"), word("\(number)"), word("\(number * 7)")], node)
+        case 13: self.ask(.other, .spop, [word("tags")], node)
+        case 14, 15: self.ask(.other, .zadd, [word("board"), word("\(made % 97)"), word("player:\(number)")], node)
+        case 16: self.ask(.other, .zpopmin, [word("board"), word("2")], node)
+        case 17: self.ask(.other, .hset, [word("cart"), word("item:\(number)"), word("\(made)")], node)
+        default:
+            self.ask(.other, .eval, [Self.script, word("2"), word("runs"), word("order"), word("\(number)")], node)
+        }
+    }
+
+    /// What it writes shows the order of a table and what chance gave.
+    private static let script = Array(
+        """
+        local runs = redis.call('INCR', KEYS[1])
+        local table, order = {}, ''
+        for i = 1, 20 do table['field ' .. (i * ARGV[1]) % 31] = i end
+        for name, value in pairs(table) do order = order .. name .. value end
+        redis.call('SET', KEYS[2], order .. math.random(1000))
+        return runs
+        """.utf8)
+
+    private func ask(
+        _ question: Question, _ id: CommandID, _ words: [[UInt8]], _ node: SimulatedNode
+    ) {
+        self.begin(node)
+        self.lastClient += 1
+        let client = self.lastClient
+        self.open[client] = question
+        do {
+            try CommandCoding.encode(id, words).withUnsafeBytes {
+                _ = try node.core!.submit(.write, command: $0, from: client)
+            }
+            if self.options.bug == .publishesAtOnce, case .message(let number) = question {
+                self.heardBeforehand(number, node)
+            }
+        } catch {
+            self.open[client] = nil
+        }
+        self.scheduleTurn(node)
+    }
+
+    func take(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool {
+        if case .notice = reply.outcome {
+            try self.noticed(bytes, node)
+            return true
+        }
+        guard (Self.firstClient..<SpaceLoad.firstClient).contains(reply.client) else { return false }
+        try self.answered(reply.client, bytes, reply.outcome, node)
+        return true
+    }
+
+    func answered(
+        _ client: ClientID, _ reply: ArraySlice<UInt8>, _ outcome: Reply.Outcome, _ node: SimulatedNode
+    ) throws {
+        node.core!.desk.closed(client)
+        guard let question = self.open[client] else { return }
+        // Of what nobody knows the outcome, the end decides.
+        guard outcome != .unknown else { return }
+        self.open[client] = nil
+        guard outcome == .answered, reply.first != UInt8(ascii: "-") else { return }
+        switch question {
+        case .push(let job): self.pushed.insert(job)
+        case .pop, .wait:
+            let jobs = Self.jobs(in: reply)
+            for job in jobs where !self.handedOut.insert(job).inserted {
+                self.handedOutAgain += 1
+                // The first time may have been cut off: the end tells.
+                if self.mayLoseTails { continue }
+                throw Violation(.exactlyOnce, "job \(job) is handed out again, by node \(node.number)")
+            }
+            if jobs.isEmpty, case .wait = question { self.changeWaiting(at: node, by: 1) }
+        case .message, .other: break
+        }
+    }
+
+    private static func jobs(in reply: ArraySlice<UInt8>) -> [Int] {
+        reply.split(separator: 0x0a).compactMap { line in
+            guard line.starts(with: "job:".utf8) else { return nil }
+            return Clients.number(line.dropFirst(4).dropLast()).map { Int($0) }
+        }
+    }
+
+    private func changeWaiting(at node: SimulatedNode, by step: Int) {
+        let waiting = self.waiting[node.index]
+        let count = (waiting.life == node.life ? waiting.count : 0) + step
+        self.waiting[node.index] = (count, node.life)
+        (node.core!.machine(of: .default) as? PlantedMachine)?.hasWaiting = count > 0
+    }
+
+    // MARK: Notices
+
+    /// For this node's clients alone.
+    func noticed(_ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws {
+        guard let notice = bytes.withUnsafeBytes({ Notice($0) }) else { return }
+        switch notice {
+        case .ready:
+            let waiting = self.waiting[node.index]
+            guard waiting.life == node.life, waiting.count > 0 else { return }
+            self.changeWaiting(at: node, by: -1)
+            self.ask(.wait, .blpop, Self.wait, node)
+        case .message(_, _, let text):
+            let number = Int(Clients.number(text[...]) ?? 0)
+            guard
+                self.mayLoseTails ? self.hearsOnce(number, node) : self.hears(number, node)
+            else {
+                throw Violation(
+                    .messagesInOrder, "node \(node.number) hears message \(number) again, or out of its order")
+            }
+        default: break
+        }
+    }
+
+    private func hearsOnce(_ number: Int, _ node: SimulatedNode) -> Bool {
+        if self.heardSinceGap[node.index]?.life != node.life { self.heardSinceGap[node.index] = (node.life, []) }
+        return self.heardSinceGap[node.index]!.messages.insert(number).inserted
+    }
+
+    /// - Returns: false where it is not the next one.
+    private func hears(_ number: Int, _ node: SimulatedNode) -> Bool {
+        let before = self.heard[node.index]
+        var place = before.life == node.life ? before.count : nil
+        // Who has just begun hears from anywhere on.
+        place = place ?? self.messages.firstIndex(of: number) ?? self.messages.count
+        if place == self.messages.count { self.messages.append(number) }
+        self.heard[node.index] = (place! + 1, node.life)
+        return self.messages[place!] == number
+    }
+
+    /// The planted bug: a node's own clients hear of it before it is in the log.
+    private func heardBeforehand(_ number: Int, _ node: SimulatedNode) { _ = self.hears(number, node) }
+
+    /// A snapshot took the place of entries that the node never applied: real clients are disconnected.
+    func missedMessages(_ node: SimulatedNode) {
+        self.heard[node.index] = (nil, node.life)
+        self.heardSinceGap[node.index] = nil
+    }
+
+    // MARK: The end
+
+    func checkEnd() throws {
+        // A wrong state may have answered.
+        guard self.world.counts.statesFlipped == 0 else { return }
+        guard !self.mayLoseTails else { return try self.checkJobsBesideTails() }
+        let command = CommandCoding.encode(.lrange, [Self.jobs, Array("0".utf8), Array("-1".utf8)])
+        let left = Self.jobs(in: command.withUnsafeBytes { self.present[0].core!.localRead($0) }[...])
+        var seen = self.handedOut
+        for job in left where !seen.insert(job).inserted {
+            throw Violation(.exactlyOnce, "job \(job) was handed out, or pushed twice, and is in the queue")
+        }
+        let open = self.open.values.reduce(0) { sum, question in
+            switch question {
+            case .pop(let count): sum + count
+            case .wait: sum + 1
+            case .push, .message, .other: sum
+            }
+        }
+        let missing = self.pushed.subtracting(seen)
+        guard missing.count <= open else {
+            throw Violation(
+                .noAcknowledgedWriteLost,
+                "\(missing.count) jobs are in no queue, and nobody had them; replies that may have held \(open) were lost"
+            )
+        }
+    }
+
+    /// A job is handed out again only if a pop was cut off, which takes three jobs at most.
+    private func checkJobsBesideTails() throws {
+        let pops = [
+            CommandCoding.encode(.blpop, Self.wait),
+            CommandCoding.encode(.lpop, [Self.jobs, [0x33]]),
+        ]
+        let lost = CommandList.commands(of: self.checks.tails.cutOff(.default)).count {
+            pops.contains($0.command.bytes)
+        }
+        guard self.handedOutAgain > 3 * lost, self.world.counts.disksLost + self.world.counts.holesFound == 0
+        else { return }
+        throw Violation(
+            .exactlyOnce, "\(self.handedOutAgain) jobs were handed out again, and \(lost) pops were cut off")
+    }
+}
+
+extension CacheMachine {
+    /// No command counts as slow, so the real clock that the statistics read decides nothing.
+    static func simulated(hashKey: HashKey, slots: Range<Int>? = nil) -> CacheMachine {
+        let statistics = CommandStatistics()
+        statistics.slowFrom = nil
+        return .replica(shardCount: 16, hashKey: hashKey, slots: slots, statistics: statistics)
+    }
+}

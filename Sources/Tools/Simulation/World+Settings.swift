@@ -1,0 +1,66 @@
+import Cache
+import Files
+import NodeCore
+import Pages
+import Replication
+
+/// What follows from the run's options, alike on all nodes.
+extension World {
+    /// Of wall clocks.
+    static let beginningOfTime: Nanoseconds = 1_700_000_000_000_000_000
+
+    /// Small enough to be reached.
+    static let maxLag = MaxLag(writes: 40, bytes: 1 << 20, time: .milliseconds(250))
+
+    var mayLoseTails: Bool { self.options.strategy.fateOfTail == .quarantined }
+
+    /// Longer ones than real nodes have leave more time for other faults, and outlast an election timeout.
+    var leaseLength: Nanoseconds {
+        guard self.options.reads == .lease else { return 0 }
+        let isLong = self.options.variation.hasLongLeases && !self.checks.service.isOn
+        return isLong ? .milliseconds(600) : ReadLease.standardLength
+    }
+
+    /// Small where snapshots are to fail, so that logs come to it; else as large, by the checkpoints, as on a real node.
+    var maxLogBytes: Int {
+        if self.trial != nil { return self.options.bug == .keepsLittleLog ? 512 << 10 : 8 << 20 }
+        return self.options.faults[.snapshotErrors] > 0 ? self.checkpointBytes / 4 : self.checkpointBytes * 16
+    }
+
+    /// A command that pauses looks its keys up again each time, and has to come further all the same.
+    var leastTurnWork: Int { self.applications == nil && self.evicting == nil ? 1 : 4096 }
+
+    /// The empty state of a node's groups.
+    func makeMachine(for node: SimulatedNode) -> @Sendable (SpaceKind, GroupID) -> any StateMachine {
+        let hashKey = HashKey(self.cluster)
+        let hasApplications = self.options.workload == .applications
+        let (bug, number) = (self.options.bug, UInt64(node.number))
+        let views = self.database?.views
+        // In most runs too small for the database.
+        let pages = PageCache(bytes: self.options.variation.cachedPages * Page.size)
+        let limits = self.evicting?.limits
+        return { kind, group in
+            if kind == .database { return DatabaseMachine(views!, cache: pages) }
+            if kind == .files { return FilesMachine(hashKey: hashKey) }
+            let cache = CacheMachine.simulated(hashKey: hashKey)
+            if let limits, group != .default { return CheckedCache(cache, limits: limits, bug: bug) }
+            guard hasApplications else { return cache }
+            let wait = CommandCoding.encode(.blpop, ApplicationLoad.wait)
+            cache.awaited = Set(wait.withUnsafeBytes { CommandTable.patience(of: $0)!.keys })
+            guard let bug, bug.isOfMachine else { return cache }
+            return PlantedMachine(cache, bug, on: number)
+        }
+    }
+
+    func configureShards(_ configuration: inout NodeConfiguration) {
+        let (hashKey, checksSlots) = (HashKey(self.cluster), self.options.bug != .servesByCatalog)
+        configuration.mayPlaceDefault = true
+        configuration.makeShard = { CacheMachine.simulated(hashKey: hashKey, slots: checksSlots ? $0 : nil) }
+    }
+
+    /// Whether a standing fault hits this occasion.
+    func happens(_ kind: FaultKind) -> Bool {
+        let perThousand = self.schedule.model[kind]
+        return self.phase == .faults && perThousand > 0 && self.random.chance(perThousand, in: 1000)
+    }
+}
