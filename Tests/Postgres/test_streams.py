@@ -1,7 +1,9 @@
 """Logical decoding."""
 
+import contextlib
 import itertools
 import os
+import signal
 import subprocess
 import time
 
@@ -10,7 +12,7 @@ import pytest
 
 from harness.nodes import NODES, eventually
 from harness.postgres import Space
-from harness.sickness import stopped
+from harness.sickness import replayer, stopped
 from harness.streams import Consumer
 from harness.testing import run
 
@@ -130,8 +132,25 @@ def test_decoding_is_turned_on_and_off_with_a_slot_in_place(create, tmp_path):
     assert [space.run_directly(node, "show wal_level") for node in space.roles()] == [["replica"]] * 3
 
 
+@contextlib.contextmanager
+def just_rejoined(shop, standby):
+    """As after a change of the primary: the standby follows again, and its node has yet to hear of its slots."""
+    surveyors = "select pid from pg_stat_activity where query ~ '^SELECT slot_name'"
+    (surveyor,) = eventually("the node's session", lambda: shop.run_directly(standby, surveyors))
+    with contextlib.ExitStack() as stack:
+        with stopped(replayer(shop.path(standby))):
+            os.kill(shop.run_directly(standby, "select pid from pg_stat_wal_receiver")[0], signal.SIGTERM)
+            eventually("the absence", lambda: shop.info()["postgres"]["copies"][standby - 1]["state"] != "standby")
+            # The node surveys the slots every second.
+            time.sleep(2)
+            stack.enter_context(stopped(surveyor))
+        shop.roles()
+        yield
+
+
 @pytest.mark.long
-def test_a_failover_prefers_the_copy_with_the_slot(cluster, shop, consumer):
+@pytest.mark.parametrize("is_planned", [False, True])
+def test_a_failover_prefers_the_copy_with_the_slot(cluster, shop, consumer, is_planned):
     if shop.version < 18:
         pytest.skip("needs the pg_recvlogical of PostgreSQL 18: see POSTGRES_BIN")
     primary, without, holder = shop.roles()
@@ -154,7 +173,11 @@ def test_a_failover_prefers_the_copy_with_the_slot(cluster, shop, consumer):
         assert consumer.create("--enable-failover").returncode == 0
         eventually("the slot on one standby", is_synced)
         eventually("equal WAL", are_level)
-        cluster.kill(primary)
+        if is_planned:
+            with just_rejoined(shop, holder):
+                cluster.stop(primary)
+        else:
+            cluster.kill(primary)
     shop.run("select", holder)
     cluster.start(primary)
     assert shop.roles()[0] == holder

@@ -105,7 +105,7 @@ final class Agent {
             self.rest()
         case .propose(.handOver(_, let successor))
         where successor != self.me && shared.view.isDiskWell && !self.reporter.isDamaged:
-            PlannedHandover(space: self.space, record: record, successor: successor).begin()
+            PlannedHandover(space: self.space, record: record, successor: successor, isNamed: false).begin()
             try self.take(.lead, server, copy, shared)
         case .propose(let command):
             if self.space.propose(command) != true { return self.pause() }

@@ -5,12 +5,16 @@ import Replication
 
 /// Prepares a handover while the primary still serves, and then proposes it. It runs at any node, on a thread of its own.
 struct PlannedHandover: Sendable {
-    /// `transfer` waits for 10 s in all, and a node that stops for 5 s.
-    private static let limit = (usual: Nanoseconds.seconds(5), stopping: Nanoseconds.seconds(2))
+    /// `transfer` waits for 90 s in all, and a node that stops for 5 s.
+    private static let limit = (
+        checkpoint: Nanoseconds.seconds(60), successor: Nanoseconds.seconds(5), stopping: Nanoseconds.seconds(2)
+    )
 
     let space: PostgresSpace
     let record: FailoverRecord
     let successor: Int
+    /// By the operator. If not, the handover goes to the standby that is the best when it is prepared.
+    let isNamed: Bool
 
     /// False if this node is already preparing one to another successor.
     @discardableResult
@@ -30,25 +34,31 @@ struct PlannedHandover: Sendable {
 
     private func prepare() {
         let began = Instant.now
-        func keepWaiting() -> Bool {
-            let limit = self.space.shared.quietly { $0.isStopping } ? Self.limit.stopping : Self.limit.usual
-            return .now - began < limit && self.space.isIn(self.record.term)
+        func isWanted() -> Bool {
+            let isStopping = self.space.shared.quietly { $0.isStopping }
+            return self.space.isIn(self.record.term) && !(isStopping && .now - began >= Self.limit.stopping)
         }
         // The primary would otherwise write its dirty pages when it has stopped serving.
+        var keepWaiting = within(Self.limit.checkpoint, while: isWanted)
         _ = try? AdminSession(self.space.connect(.direct, self.record), keepWaiting).run("CHECKPOINT", keepWaiting)
+        keepWaiting = within(Self.limit.successor, while: isWanted)
         while keepWaiting() {
-            let isReady = self.space.shared.wait(atMost: .milliseconds(50)) {
-                $0.record.isReadyToLead(self.successor) ? true : nil
+            let isReady = self.space.shared.wait(atMost: .milliseconds(50)) { shared in
+                self.choice(in: shared).map(shared.record.isReadyToLead) == true ? true : nil
             }
             if isReady == true { return }
         }
     }
 
+    private func choice(in shared: PostgresSpace.Shared) -> Int? {
+        shared.record.successors(in: shared.view.surroundings).first { !self.isNamed || $0 == self.successor }
+    }
+
     private func propose() {
         let shared = self.space.shared.value
-        guard shared.record.successors(in: shared.view.surroundings).contains(self.successor),
-            self.space.propose(.handOver(term: self.record.term, successor: self.successor)) == true,
-            case let slots = shared.record.slots(missingAt: self.successor), !slots.isEmpty
+        guard let successor = self.choice(in: shared),
+            self.space.propose(.handOver(term: self.record.term, successor: successor)) == true,
+            case let slots = shared.record.slots(missingAt: successor), !slots.isEmpty
         else { return }
         self.space.logger.warning(
             "handing over to a copy that lacks slots", metadata: ["slots": "\(slots.joined(separator: " "))"])

@@ -86,7 +86,8 @@ extension RunningPostgres: SupervisingService {
             if let backlog = record.replayBacklog(of: successor) {
                 return .failure(.refused("node \(successor) has yet to replay \(backlog >> 20) MiB: try again later"))
             }
-            guard PlannedHandover(space: space, record: record, successor: successor).begin() else {
+            guard PlannedHandover(space: space, record: record, successor: successor, isNamed: node != nil).begin()
+            else {
                 return .failure(.refused("another transfer of '\(name)' is under way"))
             }
         }

@@ -93,17 +93,32 @@ final class SlotKeeper: Sendable {
             if !abandoned.isEmpty || !away.isEmpty && space.shared.value.room != .ample {
                 try AdminSession(space.directory.connect()).begin("CHECKPOINT")
             }
+            if specification.syncsSlots { try Self.hastenCopies(in: sql, space.record) }
             let ledger = try Self.ledger(in: sql, where: "NOT temporary AND wal_status <> 'lost'")
             return Survey(usable: ledger.present.sorted(), lost: ledger.lost.sorted())
         }
     }
 
+    /// A standby's copy of a slot is ready when the consumer has passed a list of the running transactions. By itself PostgreSQL
+    /// logs one only every 15 s, which is longer than a step of a rolling restart.
+    private static func hastenCopies(in sql: AdminSession, _ record: FailoverRecord) throws {
+        let missing = record.holders.filter(record.isInService).flatMap(record.slots(missingAt:))
+        guard !missing.isEmpty else { return }
+        try sql.run(
+            """
+            SELECT pg_log_standby_snapshot() FROM pg_replication_slots
+            WHERE failover AND active AND slot_name IN (\(missing.map(literal).joined(separator: ", "))) LIMIT 1
+            """)
+    }
+
     /// Drops what it still has from a term as the primary. That would hold back WAL, and keep the primary's slots from being copied.
-    func tendStandby(of space: PostgresSpace) throws -> Survey {
+    func tendStandby(of space: PostgresSpace, isInService: Bool) throws -> Survey {
         try self.session.use(at: space) { sql in
-            try Self.drop(in: sql, where: "pg_is_in_recovery() AND NOT temporary AND NOT \(Self.isSynced)")
+            if isInService {
+                try Self.drop(in: sql, where: "pg_is_in_recovery() AND NOT temporary AND NOT \(Self.isSynced)")
+            }
             let isReady = "\(Self.isLogical) AND NOT temporary AND to_jsonb(s) ->> 'invalidation_reason' IS NULL"
-            return Survey(usable: try Self.names(in: sql, where: isReady))
+            return Survey(usable: try Self.names(in: sql, where: "\(Self.isSynced) AND \(isReady)"))
         }
     }
 

@@ -10,24 +10,29 @@ struct Upkeep {
     func run() {
         while case let shared = self.space.shared.value, !shared.isEnded {
             self.space.roles.catchUp(self.space)
-            // After a failure the server has nothing to show, and the next round tries again.
-            let survey = (try? self.tendSlots(shared)) ?? SlotKeeper.Survey()
-            // The choice of a primary goes by the last survey.
-            self.space.shared.quietly { if $0.record.phase != .fencing { $0.slots = survey } }
+            let survey = try? self.tendSlots(shared)
+            self.space.shared.quietly {
+                // The choice of a primary goes by the last survey, and a server that is slow to answer still has its slots.
+                guard $0.record.phase != .fencing, survey != nil || $0.probed == nil else { return }
+                $0.slots = survey ?? SlotKeeper.Survey()
+            }
             let mark = SetupMark(shared.record)
             self.space.shared.wait(atMost: Self.interval) {
-                $0.isEnded || $0.record.epoch != shared.record.epoch || SetupMark($0.record) != mark ? true : nil
+                let isNew = $0.record.epoch != shared.record.epoch || $0.probed?.run != shared.probed?.run
+                return $0.isEnded || isNew || SetupMark($0.record) != mark ? true : nil
             }
         }
     }
 
-    private func tendSlots(_ shared: PostgresSpace.Shared) throws -> SlotKeeper.Survey? {
-        guard let specification = shared.record.specification, specification.decodes == true,
-            shared.record.phase == .serving
-        else { return nil }
+    private func tendSlots(_ shared: PostgresSpace.Shared) throws -> SlotKeeper.Survey {
+        guard let specification = shared.record.specification, specification.decodes == true else {
+            return SlotKeeper.Survey()
+        }
+        guard shared.record.phase == .serving else { return shared.probed == nil ? SlotKeeper.Survey() : shared.slots }
         if shared.gate?.term == shared.record.term {
             return try self.space.slots.tendPrimary(of: self.space, specification)
         }
-        return self.space.isStandby(in: shared.record.term) ? try self.space.slots.tendStandby(of: self.space) : nil
+        return try self.space.slots.tendStandby(
+            of: self.space, isInService: self.space.isStandby(in: shared.record.term))
     }
 }
