@@ -19,6 +19,8 @@ struct TransferCommand: ParsableCommand {
     @OptionGroup var target: Target
 
     private static let patience: UInt64 = 10_000_000_000
+    /// Its primary first writes all dirty pages, while it still serves.
+    private static let patienceWithPostgres: UInt64 = 90_000_000_000
 
     func run() throws {
         var view = try self.target.view()
@@ -26,8 +28,11 @@ struct TransferCommand: ParsableCommand {
         let up = statuses.filter { $0.state == "up" }.map(\.id)
         guard let address = view.answering.first(where: { up.contains($0.id) })?.address else { throw view.silence }
         guard let before = ClusterView.leader(of: self.group, in: statuses) else {
+            let state = self.space.map {
+                $0.postgres?.upgrade?.isUnderWay == true ? "is being upgraded" : "has no leader"
+            }
             throw CommandFailure(
-                code: 1, message: "The group '\(self.group)' has no leader, or does not exist.")
+                code: 1, message: "The group '\(self.group)' \(state ?? "has no leader, or does not exist").")
         }
         switch ClusterView.ask(address, .transfer(group: self.group, to: self.to), as: view.access) {
         case .error(let text): throw CommandFailure(code: 1, message: "The node refuses: \(text)")
@@ -35,8 +40,11 @@ struct TransferCommand: ParsableCommand {
         default: break
         }
         if let to, to == before { return self.show(from: before, to: to) }
-        let deadline = monotonicNow() + Self.patience
-        while monotonicNow() < deadline {
+        let began = monotonicNow()
+        lazy var isPostgres = self.space?.postgres != nil
+        while case let waited = monotonicNow() - began,
+            waited < Self.patience || isPostgres && waited < Self.patienceWithPostgres
+        {
             if let now = ClusterView.leader(of: self.group, in: view.statuses()), now != before, self.to ?? now == now {
                 return self.show(from: before, to: now)
             }
@@ -47,6 +55,8 @@ struct TransferCommand: ParsableCommand {
             message:
                 "The group '\(self.group)' was not transferred in time: node \(before) led it, see `kintsugi status`.")
     }
+
+    private var space: SpaceInfo? { try? SpaceCommand.space(named: self.group, self.target) }
 
     private struct Output: Encodable {
         var group: String
