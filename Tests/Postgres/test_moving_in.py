@@ -171,6 +171,24 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
     assert space.run("select total(id) from orders") == [1]
 
 
+def test_a_skipped_table_takes_its_parts_along_but_none_of_another_table(cluster, old_server, create, refusal):
+    schema = """create function raw(int) returns int immutable language internal as 'int4abs';
+        create table gone (id serial primary key, size int default raw(1)); create index on gone (size);
+        alter table gone enable row level security; create policy own on gone using (size > 0);
+        create table kept (id int references gone);
+        create policy known on kept as restrictive using (id in (select id from gone))"""
+    move = ["space", "import", "other", old_database(old_server, "parts", schema)]
+    create("--copies=1").run("drop table t")
+    names = sorted(set(re.findall("--skip '(.*?)'", refusal(*move))))
+    assert names == [
+        "FK CONSTRAINT public.kept kept_id_fkey",
+        "FUNCTION public.raw(integer)",
+        "POLICY public.kept known",
+        "TABLE public.gone",
+    ]
+    assert cluster.ask(*move, *[f"--skip={name}" for name in names])["tables"] == 1
+
+
 def test_extension_schemas_parameters_and_monitoring_grants_move_in(cluster, old_server, create, user, tmp_path):
     schema = """create schema extensions authorization hr; create extension earthdistance schema extensions cascade;
         create function tenant() returns text set app.tenant = 'all' return current_setting('app.tenant');

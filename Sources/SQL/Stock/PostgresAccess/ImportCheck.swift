@@ -53,10 +53,13 @@ package struct ImportCheck {
     /// Those that the user has not named.
     package private(set) var obstacles: [(name: String, reason: String)] = []
     package private(set) var skipped: [String] = []
+    package private(set) var omittedTables = 0
     private let findings: Findings
     private let skips: Set<String>
     /// The names of both, by the entries' IDs.
     private var blocked: [Int: String] = [:]
+    /// The IDs of the tables and views so far.
+    private var relations: Set<Int> = []
 
     package init(_ findings: Findings, skipping skips: [String]) {
         self.findings = findings
@@ -65,13 +68,34 @@ package struct ImportCheck {
 
     /// Takes the entries in the dump's order, in which each follows those that it needs.
     package mutating func check(_ entry: inout DumpEntry) {
+        if ["TABLE", "FOREIGN TABLE", "VIEW", "MATERIALIZED VIEW"].contains(entry.kind) {
+            self.relations.insert(entry.id)
+        }
         let needed = entry.dependencies.compactMap { self.blocked[$0] }.first
         guard let reason = self.reason(against: entry) ?? needed.map({ "it needs \($0)" }) else { return }
         entry.omit()
-        if needed != nil, ["ACL", "COMMENT", "TABLE DATA", "SEQUENCE SET"].contains(entry.kind) { return }
+        if entry.kind == "TABLE" { self.omittedTables += 1 }
+        if needed != nil, Self.attributes.contains(entry.kind) { return }
+        if let whole = self.blockedRelation(withPart: entry) { return self.blocked[entry.id] = whole }
         let name = entry.title
         self.blocked[entry.id] = name
         if self.skips.contains(name) { self.skipped.append(name) } else { self.obstacles.append((name, reason)) }
+    }
+
+    private static let attributes: Set<String> = [
+        "ACL", "COMMENT", "TABLE DATA", "MATERIALIZED VIEW DATA", "SEQUENCE SET", "SEQUENCE OWNED BY",
+    ]
+    private static let parts: Set<String> = [
+        "SEQUENCE", "DEFAULT", "CONSTRAINT", "CHECK CONSTRAINT", "FK CONSTRAINT", "INDEX", "INDEX ATTACH",
+        "TABLE ATTACH",
+        "TRIGGER", "RULE", "POLICY", "ROW SECURITY", "STATISTICS",
+    ]
+
+    /// A table's parts go with it. But the user has to name a key or a policy that a remaining table would lose.
+    private func blockedRelation(withPart entry: DumpEntry) -> String? {
+        guard Self.parts.contains(entry.kind) else { return nil }
+        let names = entry.dependencies.filter(self.relations.contains).map { self.blocked[$0] }
+        return names.contains(nil) ? nil : names.first ?? nil
     }
 
     private func reason(against entry: DumpEntry) -> String? {

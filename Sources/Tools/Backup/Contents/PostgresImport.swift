@@ -106,7 +106,7 @@ package struct PostgresImport {
                 description: "The import was interrupted: \(error.description). Drop the space, create it, and repeat.")
         }
         let outcome = Outcome(
-            tables: summary.tables, roles: summary.roles.map(\.name),
+            tables: summary.tables - check.omittedTables, roles: summary.roles.map(\.name),
             superusers: summary.roles.filter(\.superuser).map(\.name),
             omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" },
             skipped: check.skipped)
