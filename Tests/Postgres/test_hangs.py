@@ -2,6 +2,7 @@
 
 import contextlib
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
@@ -13,6 +14,7 @@ from harness.sickness import replayer, stopped
 pytestmark = pytest.mark.long
 # Longer than a node takes to find a hang.
 PATIENCE_SECONDS = 14
+CLONE_SILENCE_SECONDS = 60
 
 
 def incidents(cluster, node):
@@ -53,6 +55,40 @@ def test_a_standby_whose_replay_hangs_stays_a_witness(cluster, shop):
         cluster.kill(a)
         assert shop.run("table t", c) == [1]
     cluster.start(a)
+
+
+def checkpointer(space, node):
+    return space.run_directly(node, "select pid from pg_stat_activity where backend_type = 'checkpointer'")[0]
+
+
+def test_a_transfer_waits_for_a_slow_checkpoint_while_the_primary_serves(cluster, shop):
+    a, b, _ = shop.roles()
+    with ThreadPoolExecutor() as pool, shop.connect(a) as session:
+        with stopped(checkpointer(shop, a)):
+            transfer = pool.submit(cluster.ask, "transfer", "--group", "shop", "--to", str(b))
+            time.sleep(PATIENCE_SECONDS)
+            session.execute("insert into t values (1)")
+        assert transfer.result()["to"] == b
+
+
+def test_a_clone_is_repeated_if_its_files_stop_arriving_but_not_if_they_are_slow(cluster, shop, monkeypatch):
+    a, b, _ = shop.roles()
+    shop.run("create table wide with (fillfactor = 10) as select repeat('x', 500) from generate_series(1, 12000)")
+    senders = "select pid from pg_stat_progress_basebackup where backup_streamed > 0"
+    cluster.stop(b)
+    monkeypatch.setattr(cluster, "flags", [*cluster.flags, "--rebuild-rate=1mb"])
+    cluster.start(b)
+    shop.roles()
+    with ThreadPoolExecutor() as pool:
+        pool.submit(cluster.ask, "space", "rebuild", "shop", "--node", str(b))
+        (sender,) = eventually("the clone", lambda: shop.run_directly(a, senders))
+        time.sleep(CLONE_SILENCE_SECONDS + 10)
+        assert shop.run_directly(a, senders) == [sender]
+        with stopped(sender):
+            shop.run("drop table wide")
+            eventually("the clone's end", lambda: "pg_basebackup made no progress" in cluster.log(b))
+            eventually("another clone", lambda: shop.info()["postgres"].get("rebuilding") is None)
+            shop.roles()
 
 
 def test_a_primary_at_max_connections_keeps_its_role(shop):

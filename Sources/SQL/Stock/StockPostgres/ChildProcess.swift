@@ -67,9 +67,16 @@ final class ChildProcess {
         let replayer = children.first {
             Self.text(of: $0, "cmdline")?.fields(":").dropFirst(2).first?.hasPrefix(" startup") == true
         }
-        guard let replayer, let status = Self.text(of: replayer, "status"),
-            let times = Self.text(of: replayer, "stat")?.cut(atLast: ")")?.after.fields(" ").dropFirst(11).prefix(2)
-        else { return 0 }
+        return replayer.flatMap(Self.activity) ?? 0
+    }
+
+    /// The same for the program's first process.
+    var activity: Int? { Self.activity(of: self.id) }
+
+    private static func activity(of process: pid_t) -> Int? {
+        guard let status = Self.text(of: process, "status"),
+            let times = Self.text(of: process, "stat")?.cut(atLast: ")")?.after.fields(" ").dropFirst(11).prefix(2)
+        else { return nil }
         let switches = status.fields("\n").compactMap { $0.removing(prefix: "voluntary_ctxt_switches:")?.trimmed }
         return (switches + times).compactMap { Int($0) }.reduce(0, &+)
     }

@@ -2,7 +2,20 @@ import ByteText
 import Glibc
 import Platform
 import PostgresAccess
+import PostgresFailover
 import PostgresRelay
+import Replication
+
+/// Ends a tool that makes no progress for so long.
+struct SilenceLimit {
+    struct Exceeded: Error, CustomStringConvertible {
+        var description: String
+    }
+
+    var length: Nanoseconds
+    /// A number that changes while the tool works. Nil if that is unknown.
+    var progress: (ChildProcess) -> Int?
+}
 
 extension CopyDirectory {
     /// For `initdb`.
@@ -14,7 +27,7 @@ extension CopyDirectory {
     /// Returns the lines that the tool has printed.
     func run(
         _ tool: String, _ command: [String], input: String, accepting codes: ClosedRange<Int32>, locks: Bool,
-        _ keepWaiting: KeepWaiting
+        limit: SilenceLimit? = nil, _ keepWaiting: KeepWaiting
     ) throws -> [String] {
         var descriptors = [
             try locks ? self.lock(keepWaiting) : Files.open(self.path, O_RDONLY | O_DIRECTORY)
@@ -25,9 +38,13 @@ extension CopyDirectory {
         descriptors.append(try Files.create(self.path + "/tool.log"))
         let child = try ChildProcess(
             command, input: descriptors[1], output: descriptors[2], home: descriptors[0])
-        guard child.wait(keepWaiting) else {
-            child.signal(SIGKILL)
-            throw Failure("\(tool) was interrupted")
+        defer { child.signal(SIGKILL) }
+        var silence = Stagnation<Int>()
+        while case let lookAt = Instant.now + .milliseconds(500), !child.wait({ .now < lookAt && keepWaiting() }) {
+            guard keepWaiting() else { throw Failure("\(tool) was interrupted") }
+            if let limit, let progress = limit.progress(child), silence.note(progress, now: .now) >= limit.length {
+                throw SilenceLimit.Exceeded(description: "\(tool) made no progress for \(limit.length / .seconds(1)) s")
+            }
         }
         let lines = try self.read("tool.log").fields("\n")
         guard let code = child.exitCode, codes.contains(code) else {

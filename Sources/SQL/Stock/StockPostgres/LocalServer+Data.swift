@@ -5,12 +5,14 @@ import Platform
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay
+import Replication
 import SQLText
 
 /// What is done to the data while the server is stopped.
 extension LocalServer {
     private static let data = ChildProcess.home + "/data"
     private static let newData = ChildProcess.home + "/data.new"
+    private static let fetchSilence = Nanoseconds.seconds(60)
 
     func initialize(_ keepWaiting: KeepWaiting) throws {
         let database = quoted(self.space.name)
@@ -55,11 +57,27 @@ extension LocalServer {
             defer { uplink.close() }
             // It verifies the primary's checksums as it reads.
             let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]
-            try self.run("pg_basebackup", ["-D", Self.newData, "-d", uplink.connectionString] + options, keepWaiting)
+            try self.fetch(
+                with: "pg_basebackup", ["-D", Self.newData, "-d", uplink.connectionString] + options, keepWaiting)
             if let file = try self.directory.fileWithBadPageHeader(in: "data.new", keepWaiting) {
                 throw Failure("the primary has a corrupt page in \(file)")
             }
         }
+    }
+
+    /// Ends the tool when nothing arrives. The primary is also silent during the checkpoint that begins a clone, which may take
+    /// any time. So each attempt is twice as patient as the last.
+    private func fetch(with tool: String, _ arguments: [String], _ keepWaiting: KeepWaiting) throws {
+        let limit = SilenceLimit(length: Self.fetchSilence << min(self.silentFetches, 10)) { child in
+            // A clone's second process gets the WAL, which flows even if the files do not. It counts after the last file.
+            let hasFiles = self.directory.has("data.new/global/pg_control")
+            return child.activity.map { $0 &+ (hasFiles ? self.space.shared.quietly { $0.clonedBytes ?? 0 } : 0) }
+        }
+        do { try self.run(tool, arguments, limit: limit, keepWaiting) } catch let error as SilenceLimit.Exceeded {
+            self.silentFetches += 1
+            throw error
+        }
+        self.silentFetches = 0
     }
 
     /// The old data stays until the new is whole.
@@ -121,7 +139,7 @@ extension LocalServer {
         defer { uplink.close() }
         try self.directory.set(.rewinding)
         let source = "--source-server=\(uplink.connectionString)"
-        try self.run("pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
+        try self.fetch(with: "pg_rewind", ["-D", Self.data, source, "--no-ensure-shutdown"], keepWaiting)
         // If no page had gone beyond the fork, it has done nothing, and left the WAL that has.
         guard self.directory.has("data/backup_label") else { return self.giveUpCopy() }
         let consistentAt = try self.controlFile(keepWaiting).consistentAt
@@ -178,9 +196,10 @@ extension LocalServer {
     @discardableResult
     private func run(
         _ tool: String, _ arguments: [String], input: String = "", accepting codes: ClosedRange<Int32> = 0...0,
-        locks: Bool = true, _ keepWaiting: KeepWaiting
+        locks: Bool = true, limit: SilenceLimit? = nil, _ keepWaiting: KeepWaiting
     ) throws -> [String] {
         try self.directory.run(
-            tool, [self.program(tool)] + arguments, input: input, accepting: codes, locks: locks, keepWaiting)
+            tool, [self.program(tool)] + arguments, input: input, accepting: codes, locks: locks, limit: limit,
+            keepWaiting)
     }
 }

@@ -16,6 +16,8 @@ final class LocalServer {
     var failedStarts = 0
     /// A rewind would not do.
     var needsClone = false
+    /// Clones and rewinds that were ended for their silence, since one last succeeded.
+    var silentFetches = 0
     /// Of the settings in effect, and of those in the file.
     private(set) var settingsVersion = (effective: 0, written: 0)
     private(set) var running: ServerRun?
