@@ -5,7 +5,6 @@ import functools
 import itertools
 import json
 import os
-import re
 import signal
 import subprocess
 import tempfile
@@ -223,6 +222,33 @@ def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(clus
 
 
 @with_newer
+def test_logins_views_and_backups_work_after_an_upgrade_as_before(cluster, user, subtests):
+    shop = old_space(cluster, "--copies=1", "--allow-roles", "--extensions", "amcheck,pg_stat_statements")
+    web, dba = user("web", "connect"), user("dba", "admin", "*")
+    shop.run("""create role spare login; grant execute on function pg_stat_statements_reset to web;
+        create view stopper as select pg_cancel_backend(pid) from pg_stat_activity where usename = 'web'""")
+    versions = "select extversion from pg_extension order by extname"
+    upgrade(shop)
+    with subtests.test("a login that is no user's"):
+        shop.run("drop role spare")
+        with pytest.raises(errors.InsufficientPrivilege):
+            shop.run("alter role web connection limit 0")
+    with subtests.test("a view that signals"), shop.connect(**web):
+        assert shop.run("table stopper", **dba) == [True]
+    with subtests.test("the catalog"):
+        damage = "select msg from pg_class, verify_heapam(oid) where relkind in ('r', 't')"
+        assert shop.run_directly(shop.roles()[0], damage) == []
+    with subtests.test("a backup"):
+        before = shop.run(versions)
+        cluster.ask("backup", "create", str(cluster.folder / "vault"), "--space", "shop")
+        cluster.ask("backup", "restore", str(cluster.folder / "vault"), "--space", "shop", "--replace")
+        assert shop.run(versions) == before
+        assert shop.run("select has_function_privilege('pg_stat_statements_reset'::regproc, 'execute')", **web) == [
+            True
+        ]
+
+
+@with_newer
 def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
     shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")
     shop.run("create view outdated as select checkpoints_timed from pg_stat_bgwriter; create table odd (f regproc)")
@@ -298,7 +324,7 @@ def test_other_commands_are_refused_and_a_dead_command_changes_nothing(cluster, 
             assert "under way" in refusal("space", "upgrade", "shop", "--to", str(NEW))
             assert "under way" in refusal("space", "alter", "shop", "--copies", "2")
             assert "under way" in refusal("space", "rebuild", "shop", "--node", str(standby))
-            assert re.search("under way|no leader", refusal("transfer", "--group", "shop", "--to", str(standby)))
+            assert "is being upgraded" in refusal("transfer", "--group", "shop", "--to", str(standby))
             status = command(cluster, "status").communicate()[0]
             print(status)
             assert "repaired" not in status

@@ -35,6 +35,7 @@ package struct DumpHeader: Sendable {
         jsonb_build_object('roles', \(Self.roles), 'members', \(Self.members), 'settings', \(Self.settings),
           'grants', \(Self.grants), 'tables', \(Self.tables),
           'extensions', (SELECT jsonb_object_agg(extname, nspname) FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace),
+          'extension_versions', (SELECT jsonb_object_agg(extname, extversion) FROM pg_extension),
           'parameters', \(Self.parameters), 'function_grants', \(Self.functionGrants),
           'owner', (SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname = current_database()),
           'slots', shobj_description(to_regrole('\(Role.decoder)'), 'pg_authid'))

@@ -19,7 +19,7 @@ package struct RestoreScript {
     package var before: String {
         Self.cleanUp
             + self.block(
-                Self.placeExtensions + self.createRoles + self.applySettings + Self.suspendPowers
+                self.placeExtensions + self.createRoles + self.applySettings + Self.suspendPowers
                     + self.createRestorer + Self.allowParameters)
     }
 
@@ -68,22 +68,29 @@ package struct RestoreScript {
     private static let isUnsafe =
         "(role ~ '^pg_' AND role NOT IN (\(Role.safePredefined.map(literal).joined(separator: ", "))))"
 
-    /// The space has installed its extensions in their default schemas. Not all can be moved, and they may need each other, so all
-    /// are made again. That fails if anything uses them.
-    private static let placeExtensions = """
+    /// The space has installed its extensions in their default schemas and versions. Not all can be moved, and they may need each
+    /// other, so all are made again. That fails if anything uses them.
+    ///
+    /// A backup's grants and views fit the versions that it had, so those are taken if they can still be installed.
+    private var placeExtensions: String {
+        """
         FOR item IN
           SELECT string_agg(quote_ident(extname), ', ') AS names, string_agg(
             CASE WHEN to_regnamespace(quote_ident(wanted)) IS NULL
               THEN format('CREATE SCHEMA IF NOT EXISTS %I AUTHORIZATION \(Role.owner);', wanted) ELSE '' END
-            || format('CREATE EXTENSION %I SCHEMA %I', extname, wanted), ';' ORDER BY e.oid) AS creation
+            || format('CREATE EXTENSION %I SCHEMA %I VERSION %L', extname, wanted, wanted_version), ';' ORDER BY e.oid) AS creation
           FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace,
-            coalesce(header -> 'extensions' ->> extname::text, nspname::text) wanted
-          WHERE extowner = '\(Role.superuser)'::regrole AND nspname <> 'pg_catalog' HAVING bool_or(wanted <> nspname)
+            coalesce(header -> 'extensions' ->> extname::text, nspname::text) wanted,
+            coalesce((SELECT version FROM pg_available_extension_versions WHERE NOT \(self.isImport) AND name = extname
+              AND version = header -> 'extension_versions' ->> extname::text), extversion) wanted_version
+          WHERE extowner = '\(Role.superuser)'::regrole AND nspname <> 'pg_catalog'
+          HAVING bool_or(wanted <> nspname OR wanted_version <> extversion)
         LOOP
           EXECUTE format('DROP EXTENSION %s; %s', item.names, item.creation);
           EXECUTE \(literal(ExtensionGrants.script));
         END LOOP;
         """
+    }
 
     /// PostgreSQL takes an unknown parameter for a superuser's, which that of an extension may turn out to be.
     private static let allowParameters = """

@@ -55,8 +55,8 @@ package enum ServerSetup {
     /// In the space's database. What it creates is in `pg_catalog`, or a member of `plpgsql`, so no dump has it.
     package static let database = """
         DO $setup$ DECLARE item record; BEGIN
-          \(Self.ownSessions) \(Self.connectionLimit)
-          IF to_regproc('kintsugi_cancel') IS NULL THEN \(Self.sessionWrappers) \(Self.rowSecurityWarning) END IF;
+          \(Self.functions)
+          IF to_regproc('kintsugi_warn_of_bypass') IS NULL THEN \(Self.sessionView) \(Self.rowSecurityWarning) END IF;
           IF to_regproc('kintsugi_client') IS NULL THEN \(Self.clientAddresses) END IF;
           FOR item IN SELECT oid::regprocedure AS name FROM pg_proc
             WHERE pronamespace = 'pg_catalog'::regnamespace AND proname ~ '\(Self.slotFunctions)'
@@ -65,6 +65,12 @@ package enum ServerSetup {
           GRANT EXECUTE ON FUNCTION lo_creat(int), lo_create(oid), lo_from_bytea(oid, bytea) TO \(Role.owner) WITH GRANT OPTION;
         END $setup$;
         \(ExtensionGrants.script)
+        """
+
+    /// Those that clients call, and so their views too.
+    static let functions: String = """
+        \(Self.ownSessions) \(Self.connectionLimit)
+        IF to_regproc('kintsugi_cancel') IS NULL THEN \(Self.signalWrappers) END IF;
         """
 
     private static let isAdministrator = "pg_has_role(session_user, '\(Role.operators)', 'MEMBER')"
@@ -89,12 +95,14 @@ package enum ServerSetup {
               OR \(Self.isAdministrator) AND a.usesysid IN (SELECT oid FROM pg_authid WHERE NOT rolsuper))$f$);
         """
 
-    private static let sessionWrappers = """
+    private static let sessionView = """
         EXECUTE 'CREATE OR REPLACE VIEW pg_catalog.pg_stat_activity AS ' || replace(pg_get_viewdef('pg_stat_activity'),
           'pg_stat_get_activity(NULL::integer)',
           '(SELECT * FROM pg_stat_get_activity(NULL) WHERE pid NOT IN (SELECT pid FROM kintsugi_own_sessions(NULL))
             UNION ALL SELECT * FROM kintsugi_own_sessions(NULL))');
+        """
 
+    private static let signalWrappers = """
         ALTER FUNCTION pg_cancel_backend(int) RENAME TO kintsugi_cancel;
         CREATE FUNCTION pg_catalog.kintsugi_cancel_own(int) RETURNS bool SECURITY DEFINER
           RETURN (SELECT kintsugi_cancel($1) FROM kintsugi_own_sessions($1) s WHERE s.pid = $1);

@@ -1,3 +1,5 @@
+import SQLText
+
 /// The superuser's SQL around `pg_upgrade`, for the space's database.
 package enum UpgradeScript {
     /// A sentence in each row. From version 17 on, `pg_upgrade` fails for a slot that has not read the last record.
@@ -21,15 +23,28 @@ package enum UpgradeScript {
           WHERE datname = current_database();', extowner, extname) FROM pg_extension WHERE extowner <> '\(Role.superuser)'::regrole
         """
 
-    /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
-    package static func completion(from version: Int, owners: [String]) -> String {
-        """
+    /// For the new version's `template0`, from which `pg_upgrade` makes the database, so that views find the node's functions there.
+    /// It takes that template's rows for frozen. The empty line ends a query.
+    package static let preparation: String = """
         SET search_path = pg_catalog, pg_temp;
-        COMMENT ON ROLE \(Role.superuser) IS NULL; \(owners.joined(separator: " "))
-        DO $$ DECLARE item record; lent regprocedure[]; BEGIN
-          \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "")
-        END $$
+        DO $setup$ BEGIN \(ServerSetup.functions.split(separator: "\n").joined(separator: "\n")) END $setup$;
+
+        VACUUM FREEZE
         """
+
+    /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
+    ///
+    /// - Parameter users: the names of those with a right in the space.
+    package static func completion(from version: Int, owners: [String], users: [String]) -> String {
+        let block = """
+            DECLARE item record; lent regprocedure[]; users name[] := ARRAY[\(users.map(literal).joined(separator: ", "))]::name[];
+            BEGIN \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "") END
+            """
+        return """
+            SET search_path = pg_catalog, pg_temp;
+            COMMENT ON ROLE \(Role.superuser) IS NULL; \(owners.joined(separator: " "))
+            DO \(literal(block))
+            """
     }
 
     /// The new programs may bring another ICU. From version 18 on, text search and trigrams follow the database's ICU locale.
@@ -60,7 +75,8 @@ package enum UpgradeScript {
     private static let memberships = """
         FOR item IN SELECT r.oid::regrole AS role, m.oid IS NOT NULL AS is_member FROM pg_authid r
           LEFT JOIN pg_auth_members m ON roleid = r.oid AND member = '\(Role.owner)'::regrole
-          WHERE rolname !~ '^(pg|kintsugi)_' AND NOT rolcanlogin AND NOT pg_has_role(r.oid, '\(Role.owner)', 'MEMBER')
+          WHERE rolname !~ '^(pg|kintsugi)_' AND NOT (rolcanlogin AND rolname = ANY (users))
+            AND NOT pg_has_role(r.oid, '\(Role.owner)', 'MEMBER')
             AND (SELECT rolcreaterole FROM pg_authid WHERE rolname = '\(Role.owner)')
         LOOP
           EXECUTE format('GRANT %s TO \(Role.owner) WITH ADMIN TRUE, INHERIT %2$s, SET %2$s', item.role, item.is_member::text);

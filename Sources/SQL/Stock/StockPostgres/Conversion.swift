@@ -43,7 +43,7 @@ struct Conversion {
         try self.link("old.conf", to: "../postgresql.conf")
         try self.link("run/.s.PGSQL.\(CopyDirectory.serverPort)", to: "../../run/.s.PGSQL.\(CopyDirectory.serverPort)")
         // A setting or library that the new version lacks fails here, with its name.
-        try self.runAlone("SELECT", in: "postgres")
+        try self.runAlone(UpgradeScript.preparation, in: "template0")
     }
 
     /// While the old server runs.
@@ -85,7 +85,9 @@ struct Conversion {
         shutDown()
         close(try self.space.directory.lock(self.isWanted))
         try self.runUpgrade(["--old-port=\(Self.port.old)"])
-        try self.runAlone(UpgradeScript.completion(from: self.upgrade.from, owners: owners), in: self.space.name)
+        let users = RoleKeeper.users(of: self.space)
+        try self.runAlone(
+            UpgradeScript.completion(from: self.upgrade.from, owners: owners, users: users), in: self.space.name)
     }
 
     // MARK: The programs
@@ -139,17 +141,12 @@ struct Conversion {
     {
         // `pg_upgrade` writes to its working directory.
         let command = ["/usr/bin/env", "--chdir=\(Self.home)/run", "\(self.programs.new)/\(tool)"] + arguments
-        var (growth, lookedAt, silence) = (Stagnation<Int>(), Instant.now, Nanoseconds(0))
+        let limit = SilenceLimit(length: Self.silenceLimit) { _ in self.staging.bytes(in: ".") }
         do {
-            return try self.staging.run(tool, command, input: input, accepting: codes, locks: false) {
-                if .now - lookedAt >= .seconds(1) {
-                    silence = growth.note(self.staging.bytes(in: "."), now: .now)
-                    lookedAt = .now
-                }
-                return silence < Self.silenceLimit && self.isWanted()
-            }
+            return try self.staging.run(
+                tool, command, input: input, accepting: codes, locks: false, limit: limit, self.isWanted)
         } catch  where tool == "pg_upgrade" && self.isWanted() {
-            throw Failure("pg_upgrade \(silence < Self.silenceLimit ? "failed" : "hung"): \(self.explanation)")
+            throw Failure("pg_upgrade \(error is SilenceLimit.Exceeded ? "hung" : "failed"): \(self.explanation)")
         }
     }
 

@@ -7,11 +7,15 @@ import Replication
 /// A directory with PostgreSQL's programs.
 struct Installation: Sendable {
     static let oldestVersion = 15
-    static let advice = "install it (on Debian: apt install postgresql), or name its programs with --postgres-bin"
+    static let advice: String = Self.advice(package: "postgresql")
     private static let programs = ["postgres", "initdb", "pg_basebackup", "pg_rewind", "pg_controldata", "pg_waldump"]
 
     let path: String
     let version: Int
+
+    fileprivate static func advice(package: String) -> String {
+        "install it (on Debian: apt install \(package)), or name its programs with --postgres-bin"
+    }
 
     /// - Parameter chosen: the only directories to look in, separated by colons.
     static func all(in chosen: String?) -> [Installation] {
@@ -46,7 +50,7 @@ struct Installation: Sendable {
 extension [Installation] {
     func path(of version: Int) throws -> String {
         guard let installation = self.first(where: { $0.version == version }) else {
-            throw Failure("PostgreSQL \(version) is missing: \(Installation.advice)")
+            throw Failure("PostgreSQL \(version) is missing: \(Installation.advice(package: "postgresql-\(version)"))")
         }
         return installation.path
     }

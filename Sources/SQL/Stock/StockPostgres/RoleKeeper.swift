@@ -81,6 +81,10 @@ final class RoleKeeper: Sendable {
         space.node.authenticator.table.accounts.filter { $0.isAdministrator && !Role.isReserved($0.name) }.map(\.name)
     }
 
+    static func users(of space: PostgresSpace) -> [String] {
+        space.node.authenticator.table.accounts.map(\.name).filter { Self.isUser($0, of: space) }
+    }
+
     func isSetUp(in term: Int) -> Bool { self.progress(in: term).mark != nil }
 
     /// Runs `body` while no role is changed.
