@@ -9,71 +9,15 @@ from concurrent.futures import ThreadPoolExecutor
 from threading import Event
 
 import pytest
+from hosts import FOUNDERS, follow, succeed
 
-from harness.nodes import ENVIRONMENT, TIMEOUT, eventually
+from harness.nodes import eventually
 from harness.testing import BINARY, ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")]
 
 MANUAL = (ROOT / "docs/operating/deploy.md").read_text()
-FOUNDERS = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 DIR = "--dir /var/lib/kintsugi"
-# A reader repeats these until they show what the page does.
-REPEATABLE = re.compile(r"kintsugi (status|node list|backup verify) ")
-
-
-@pytest.fixture(scope="module")
-def release(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("dist")
-    make = ["make", "release", f"BINARY={BINARY}", f"DIST={folder}"]
-    subprocess.run(make, cwd=ROOT, env=ENVIRONMENT | {"FAST": "1", "MAKEFLAGS": ""}, check=True)
-    return folder
-
-
-@pytest.fixture
-def ssh(release, tmp_path):
-    def run(host, script):
-        command = [tmp_path / "ssh", host, "set -eo pipefail\n" + script]
-        return subprocess.run(command, input="", capture_output=True, text=True, timeout=2 * TIMEOUT, check=False)
-
-    command = [ROOT / "tools/manual/hosts.sh", tmp_path, *release.glob("*.deb")]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as hosts:
-        try:
-            assert hosts.stdout.readline().startswith("ready")
-            yield run
-        finally:
-            hosts.terminate()
-
-
-def succeed(ssh, host, script):
-    done = ssh(host, script)
-    assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}"
-    return done.stdout
-
-
-def shows(output, sample):
-    """`...` in the sample matches anything, and runs of blanks are equal."""
-    pattern = ".*".join(map(re.escape, " ".join(sample.split()).split("...")))
-    return re.fullmatch(pattern, " ".join(output.split())) is not None
-
-
-def follow(ssh, text):
-    """Each `sh` block begins with a comment that names its hosts. A `text` block right behind it is the end of its output."""
-    for script, sample in re.findall(r"```sh\n(.*?)```\n(?:\n```text\n(.*?)```)?", text, re.DOTALL):
-        heading, commands = script.split("\n", 1)
-        hosts = FOUNDERS if heading == "# On each host" else [heading.removeprefix("# On ")]
-        is_repeatable = all(map(REPEATABLE.match, commands.splitlines()))
-        for host in hosts:
-            if is_repeatable:
-                eventually(
-                    commands,
-                    lambda h=host, c=commands, s=sample: (
-                        shows(ssh(h, c).stdout, f"...{s}") and ssh(h, c).returncode == 0
-                    ),
-                )
-            else:
-                printed = succeed(ssh, host, commands)
-                assert shows(printed, f"...{sample}"), printed
 
 
 def handshake(ssh, host, port):
