@@ -130,6 +130,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     @Nullable package var clock_ahead_ms: Int64?
     /// The addresses of its ports besides Redis's, by name.
     package var listeners: [String: String]?
+    /// Missing unless the cluster has one. Any node may hold it.
+    package var floating_address: String?
     package var chunks: Chunks?
     /// The spaces that it cannot serve.
     package var unserved: [String]?

@@ -58,6 +58,9 @@ public struct ClusterSeed: Sendable, Equatable {
     package var authority = Authority()
     /// The clients', in a join file.
     package var password: String?
+    /// A new node's defaults for the settings `floating-address` and `tls-names`. Neither has blanks.
+    package var floatingAddress: String?
+    package var tlsNames: String?
     /// Of the default space.
     public var strategy = Strategy.consensus
 
@@ -91,6 +94,8 @@ public struct ClusterSeed: Sendable, Equatable {
             body += "authority \(self.authority.version) \(Self.hexadecimal(self.authority.secret))\n"
         }
         if let password, !password.isEmpty { body += "password \(Self.hexadecimal(Array(password.utf8)))\n" }
+        if let floatingAddress { body += "floating-address \(floatingAddress)\n" }
+        if let tlsNames { body += "tls-names \(tlsNames)\n" }
         for peer in self.peers {
             body += "node \(peer.node) \(peer.member.incarnation) \(peer.host):\(peer.port)\n"
         }
@@ -149,6 +154,8 @@ public struct ClusterSeed: Sendable, Equatable {
                     throw MalformedBytes("the cluster seed's password does not parse")
                 }
                 password = String(decoding: bytes, as: UTF8.self)
+            case ("floating-address", 2): self.floatingAddress = words[1]
+            case ("tls-names", 2): self.tlsNames = words[1]
             case ("strategy", 2):
                 guard let named = Strategy(name: words[1]) else {
                     throw MalformedBytes("the cluster seed's strategy '\(words[1])' is not known")

@@ -43,6 +43,9 @@ package struct ServerConfiguration: Sendable {
     package var sickAfterMilliseconds: Int
     /// HOST:PORT, where the others are to reach this node from now on; nil: where they know it to be.
     package var peerAdvertised: String?
+    /// What clients call the whole cluster. Join files hand both on, as `ClusterSeed` has them.
+    package var floatingAddress: String?
+    package var tlsNames: String?
     package var peerEncryption = PeerEncryption.auto
     /// Where others may be, beside where they were: each HOST:PORT.
     package var peersElsewhere: [UInt32: String] = [:]

@@ -77,6 +77,9 @@ extension AdminService {
         if let other = self.node.nodes.nodes.first(where: { address($0) == parts[1] }) {
             return refuse("\(parts[1]) is the address of node \(other.node): each node has one of its own")
         }
+        if let floating = self.node.configuration.floatingAddress, parts[1][..<colon] == floating {
+            return refuse("\(floating) is the cluster's floating address: name the machine's own")
+        }
         let incarnation = Incarnation(high: .random(in: 0...UInt64.max), low: .random(in: 0...UInt64.max))
         let member = MemberID(node: NodeID(number), incarnation: incarnation)
         self.node.change(.add(member, address: parts[1], as: part)) { failure in
@@ -89,6 +92,10 @@ extension AdminService {
         var file = self.node.nodes
         // Earlier releases refuse a file with a line that they do not know.
         file.password = self.core.supports(.authority) ? self.node.configuration.password : nil
+        if self.core.supports(.clusterNames) {
+            file.floatingAddress = self.node.configuration.floatingAddress
+            file.tlsNames = self.node.configuration.tlsNames
+        }
         // A node with an authority in its join file requires TLS. Without one it still gets it from the catalog.
         if self.node.configuration.tls == nil { file.authority = ClusterSeed.Authority() }
         if self.core.register.version > 0 { file.follow(self.core.register) }

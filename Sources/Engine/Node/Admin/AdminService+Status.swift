@@ -49,6 +49,7 @@ extension AdminService {
             clock_ahead_ms: self.core.clockAhead.map { $0 / 1_000_000 }, listeners: listeners, chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
         if self.core.slowDisk.isSlow { status.is_disk_slow = true }
+        status.floating_address = node.configuration.floatingAddress
         status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
