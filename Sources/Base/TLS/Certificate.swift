@@ -42,7 +42,9 @@ package final class Certificate: @unchecked Sendable {
                     purposes(forClients),
                 ]
             case .leaf(let hosts, let forClients):
-                let names = hosts.filter(Certificate.canName).map { (Certificate.isAddress($0) ? "IP:" : "DNS:") + $0 }
+                var names = hosts.filter(Certificate.canName).map { (Certificate.isAddress($0) ? "IP:" : "DNS:") + $0 }
+                // Before version 15, libpq looks for an address only among the DNS names.
+                names += hosts.filter(Certificate.isAddress).map { "DNS:" + $0 }
                 return [
                     (NID_basic_constraints, "critical,CA:FALSE"), (NID_key_usage, "critical,digitalSignature"),
                     purposes(forClients),
