@@ -225,6 +225,10 @@ struct ServeCommand: AsyncParsableCommand {
         configuration.balanceAfterMilliseconds = settings.milliseconds(.balanceAfter)
         configuration.failoverAfterMilliseconds = settings.milliseconds(.failoverAfter)
         configuration.maxRebuildRate = settings.bytes(.rebuildRate)
+        configuration.floatingAddress =
+            (settings.text(.floatingAddress) ?? founding?.floatingAddress).flatMap(FloatingAddress.init)?.text
+        configuration.tlsNames =
+            (settings.text(.tlsNames) ?? founding?.tlsNames).flatMap(Setting.hosts)?.joined(separator: ",")
         try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)

@@ -20,6 +20,7 @@ enum Setting: String, CaseIterable, Sendable {
     case tlsNames = "tls-names"
     case tlsLifetime = "tls-lifetime"
     case tlsClientAuthority = "tls-client-ca"
+    case floatingAddress = "floating-address"
     case redisListen = "redis.listen"
     case redisAdvertise = "redis.advertise"
     case redisRole = "redis.role"
@@ -78,6 +79,8 @@ enum Setting: String, CaseIterable, Sendable {
         case domain
         /// Names and addresses for a certificate, with commas between.
         case hosts
+        /// See `FloatingAddress`; or none.
+        case floatingAddress
         /// See `Zone`.
         case zone
         case choice([String])
@@ -94,6 +97,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .sentinelMaster: .choice(SentinelMaster.allCases.map(\.rawValue))
         case .s3Domain: .domain
         case .tlsNames: .hosts
+        case .floatingAddress: .floatingAddress
         case .tlsLifetime: .duration(10_000...366 * 86_400_000)
         case .zone: .zone
         case .balanceAfter: .duration(1000...3_600_000)
@@ -130,7 +134,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .node, .dir, .seed, .config, .passwordFile, .tls, .tlsCertificate, .tlsKey, .tlsClientAuthority,
             .redisListen, .redisAdvertise, .peerListen, .peerAdvertise, .sentinelListen, .clusterListen,
             .peerFind, .maxMemory, .filesMemory, .postgresListen, .s3Listen, .s3Domain, .filesListen, .consoleListen,
-            .postgresBin, .postgresPeerListen, .zone, .tlsAuthority, .tlsNames, .rebuildRate:
+            .postgresBin, .postgresPeerListen, .zone, .tlsAuthority, .tlsNames, .floatingAddress, .rebuildRate:
             nil
         case .redisRole: "auto"
         case .tlsLifetime: "90d"
@@ -171,7 +175,9 @@ enum Setting: String, CaseIterable, Sendable {
         case .tlsAuthority:
             "The authority of your own certificates (PEM), by which backups and commands with --dir trust the other nodes. Kept for later starts; `none` clears it."
         case .tlsNames:
-            "More names and addresses for a certificate from the cluster's authority, with commas between, such as a load balancer's."
+            "More names and addresses for a certificate from the cluster's authority, with commas between, such as a load balancer's. Default: the seed's."
+        case .floatingAddress:
+            "The cluster's floating IP address, or `none`. Default: the seed's. Run `kintsugi setup` again after a change. Use the same value on all nodes."
         case .tlsLifetime:
             "How long a certificate from the cluster's authority is valid. The node renews it at half time."
         case .tlsClientAuthority:
@@ -253,7 +259,8 @@ enum Setting: String, CaseIterable, Sendable {
         switch self.form {
         // A file of environment variables may have Windows line ends.
         case .text: return value.removing(suffix: "\r") ?? value
-        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes, .hosts, .zone: return value.trimmed
+        case .number, .bytes, .duration, .address, .announcedAddress, .name, .nodes, .hosts, .zone, .floatingAddress:
+            return value.trimmed
         case .domain: return value.trimmed.lowercased().fields(".").joined(separator: ".")
         case .choice(let choices):
             let word = value.trimmed.lowercased()
@@ -288,6 +295,7 @@ enum Setting: String, CaseIterable, Sendable {
         case .nodes: Self.nodes(value) == nil ? "is not N=HOST:PORT,…" : nil
         case .hosts:
             Self.hosts(value) == nil ? "is not up to \(Self.maxHosts) names or addresses, with commas between" : nil
+        case .floatingAddress: value == "none" || FloatingAddress(value) != nil ? nil : "is not \(FloatingAddress.form)"
         case .domain: Self.isDomain(value) ? nil : "is not a host's name such as s3.example.com"
         case .choice(let choices): choices.contains(value) ? nil : "is none of \(choices.joined(separator: ", "))"
         }

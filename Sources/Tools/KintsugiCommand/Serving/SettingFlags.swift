@@ -27,6 +27,7 @@ extension Setting {
         case .domain, .name: "name"
         case .nodes: "n=host:port,…"
         case .hosts: "name,…"
+        case .floatingAddress: "ip"
         case .choice: "word"
         case .zone: "zone"
         }
@@ -45,6 +46,7 @@ struct SettingFlags: ParsableArguments {
     @Option(name: Setting.tlsKey.flag, help: Setting.tlsKey.help) var tlsKey: String?
     @Option(name: Setting.tlsAuthority.flag, help: Setting.tlsAuthority.help) var tlsAuthority: String?
     @Option(name: Setting.tlsNames.flag, help: Setting.tlsNames.help) var tlsNames: String?
+    @Option(name: Setting.floatingAddress.flag, help: Setting.floatingAddress.help) var floatingAddress: String?
     @Option(name: Setting.tlsLifetime.flag, help: Setting.tlsLifetime.help) var tlsLifetime: String?
     @Option(name: Setting.tlsClientAuthority.flag, help: Setting.tlsClientAuthority.help)
     var tlsClientAuthority: String?
@@ -92,6 +94,7 @@ struct SettingFlags: ParsableArguments {
             .node: self.node, .dir: self.dir, .seed: self.seed, .config: self.config, .passwordFile: self.passwordFile,
             .tls: self.tls, .tlsCertificate: self.tlsCertificate, .tlsKey: self.tlsKey,
             .tlsAuthority: self.tlsAuthority, .tlsNames: self.tlsNames, .tlsLifetime: self.tlsLifetime,
+            .floatingAddress: self.floatingAddress,
             .tlsClientAuthority: self.tlsClientAuthority, .redisListen: self.redisListen,
             .redisAdvertise: self.redisAdvertise, .redisRole: self.redisRole, .peerListen: self.peerListen,
             .sentinelListen: self.sentinelListen, .sentinelName: self.sentinelName,

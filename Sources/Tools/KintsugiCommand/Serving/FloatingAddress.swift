@@ -1,0 +1,90 @@
+import Glibc
+
+/// The one address of a cluster, which keepalived gives to a host whose node serves.
+struct FloatingAddress: Equatable {
+    static let form = "an unused IP address of the hosts' subnet, such as 10.0.0.100"
+
+    /// 4 or 16, in network order.
+    private let bytes: [UInt8]
+
+    /// Nil unless other machines could reach a host by it: not for loopback, link-local or multicast.
+    init?(_ text: String) {
+        var bytes = [UInt8](repeating: 0, count: 16)
+        if inet_pton(AF_INET, text, &bytes) == 1 {
+            guard (1..<224).contains(bytes[0]), bytes[0] != 127, !bytes.starts(with: [169, 254]) else { return nil }
+            bytes.removeLast(12)
+        } else {
+            guard inet_pton(AF_INET6, text, &bytes) == 1, (1..<0xfe).contains(bytes[0]) else { return nil }
+        }
+        self.bytes = bytes
+    }
+
+    var isIPv6: Bool { self.bytes.count == 16 }
+
+    /// This machine's interface whose subnet has it. Nil also if it is the interface's own or its broadcast address.
+    var interface: String? {
+        var list: UnsafeMutablePointer<ifaddrs>?
+        guard getifaddrs(&list) == 0, let first = list else { return nil }
+        defer { freeifaddrs(first) }
+        let found = sequence(first: first.pointee) { $0.ifa_next?.pointee }.first { interface in
+            guard let own = self.bytes(of: interface.ifa_addr), let mask = self.bytes(of: interface.ifa_netmask)
+            else { return false }
+            let (subnet, broadcast) = (zip(own, mask).map(&), zip(own, mask.map(~)).map(|))
+            return zip(self.bytes, mask).map(&) == subnet && ![own, subnet, broadcast].contains(self.bytes)
+        }
+        // An alias such as eth0:1 is no interface.
+        return found.map { String(String(cString: $0.ifa_name).prefix { $0 != ":" }) }
+    }
+
+    /// Nil for the other family.
+    private func bytes(of address: UnsafeMutablePointer<sockaddr>?) -> [UInt8]? {
+        guard let address, address.pointee.sa_family == (self.isIPv6 ? AF_INET6 : AF_INET) else { return nil }
+        let raw = UnsafeRawPointer(address)
+        return self.isIPv6
+            ? withUnsafeBytes(of: raw.load(as: sockaddr_in6.self).sin6_addr) { Array($0) }
+            : withUnsafeBytes(of: raw.load(as: sockaddr_in.self).sin_addr) { Array($0) }
+    }
+
+    var text: String {
+        withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(INET6_ADDRSTRLEN)) {
+            String(
+                cString: inet_ntop(self.isIPv6 ? AF_INET6 : AF_INET, self.bytes, $0.baseAddress, socklen_t($0.count)))
+        }
+    }
+
+    /// It names no other host, so it holds as nodes come and go. Priorities differ so that hosts claim it in turn.
+    func keepalivedConfiguration(on interface: String, node: UInt32) -> String {
+        // Clusters with the same group and ID upset each other's timers. Their addresses are a multiple of 97 × 255 apart.
+        let number = self.bytes.reduce(0) { ($0 << 8 | Int($1)) % (97 * 255) }
+        return """
+            # For kintsugi-address.service. Restart that after a change.
+            global_defs {
+                vrrp_version 3
+                vrrp_priority -20
+                # Not VRRP's usual groups, where the network's routers may have the same ID.
+                vrrp_mcast_group4 224.0.0.\(151 + number % 97)
+                vrrp_mcast_group6 ff12::\(151 + number % 97)
+                # Neighbors learn who has won, if two hosts have claimed the address.
+                vrrp_higher_prio_send_advert true
+                vrrp_garp_master_refresh 5
+            }
+            track_file silent {
+                file \(ServingPulse.folder)/silent
+            }
+            vrrp_instance kintsugi {
+                interface \(interface)
+                virtual_router_id \(1 + number % 255)
+                priority \(250 - node % 7 * 25)
+                advert_int 0.15
+                nopreempt
+                virtual_ipaddress {
+                    \(self.text)
+                }
+                track_file {
+                    silent weight 0
+                }
+            }
+
+            """
+    }
+}
