@@ -23,7 +23,7 @@ BINARY = Path(sys.argv[1]).absolute()
 USER = 991
 PATH = "/app:/usr/sbin:/usr/bin"
 ENTER = f"""
-root=$1/root binary=$2 data=$3 secrets=$4 node=$5; cd "$1"; shift 5
+root=$1/root binary=$2 data=$3 secrets=$4 node=$5 scratch=$6; cd "$1"; shift 6
 mount -t tmpfs -o mode=755 root "$root"
 mkdir -p "$root"/{{app,usr,opt,etc,dev,proc,"$data","$secrets"}}
 ln -s usr/lib usr/lib64 "$root"
@@ -35,6 +35,8 @@ for pair in /usr:usr /opt:opt /dev:dev "$binary:app/kintsugi" hosts:etc/hosts "s
 done
 mount --bind "$node" "$root/$data"
 mount -t tmpfs -o size=64m shm "$root/dev/shm"
+mkdir -p "$root/var/tmp"
+mount -t tmpfs scratch "$root/$scratch"
 mount -t proc proc "$root/proc"
 mount -o remount,ro "$root"
 exec chroot --userspec={USER}:{USER} "$root" "$@"
@@ -48,6 +50,7 @@ class Container:
     environment: dict[str, str]
     data: str
     secrets: str
+    scratch: str
     probes: list[list[str]]
 
 
@@ -62,13 +65,13 @@ def pod(node: int) -> Container:
     host = f"{manifest['metadata']['name']}-{index}.{spec['serviceName']}"
     requests = [container[name]["httpGet"] for name in ["livenessProbe", "readinessProbe"]]
     probes = [["curl", "-fsS", f"http://{host}:{get['port']}{get['path']}"] for get in requests]
-    return Container(host, container["args"], environment, mounts["data"], mounts["secrets"], probes)
+    return Container(host, container["args"], environment, mounts["data"], mounts["secrets"], mounts["scratch"], probes)
 
 
 def service(node: int) -> Container:
     name, spec = list(yaml.safe_load((HERE / "compose.yaml").read_text())["services"].items())[node - 1]
     data, probe = spec["volumes"][0].split(":")[1], spec["healthcheck"]["test"][1:]
-    return Container(name, spec["command"], spec["environment"], data, "/run/secrets", [probe])
+    return Container(name, spec["command"], spec["environment"], data, "/run/secrets", spec["volumes"][1], [probe])
 
 
 def ip(*commands: str) -> None:
@@ -97,7 +100,7 @@ class Deployment:
         container = self.containers[node]
         environment = ["env", "-i", f"PATH={PATH}", *(f"{name}={text}" for name, text in container.environment.items())]
         namespaces = ["ip", "netns", "exec", f"n{self.addresses[node]}", "unshare", "--pid", "--fork", "--mount"]
-        places = [str(self.folder), str(BINARY), container.data, container.secrets, str(node)]
+        places = [str(self.folder), str(BINARY), container.data, container.secrets, str(node), container.scratch]
         return [*environment, *namespaces, "bash", "-ec", ENTER, "enter", *places, *words]
 
     def succeeds(self, node: int, *words: str) -> bool:
@@ -163,6 +166,7 @@ def check(deployment: Deployment) -> None:
         assert deployment.run(node, *psql, f"create table t{node} ()") == "CREATE TABLE\n"
     assert ":7801 " in deployment.run(1, "ss", "--listening", "--tcp", "--numeric")
     deployment.run(1, "kintsugi", "backup", "create", "/var/lib/kintsugi/backups", directory)
+    deployment.run(1, "mktemp", "--directory", "--tmpdir=/var/tmp")
     for node in NODES:
         deployment.stop(node)
 

@@ -19,7 +19,8 @@ x-node: &node
   shm_size: 256m
   secrets: [cluster.seed, password]
   healthcheck:
-    test: [CMD, kintsugi, status, --check, --dir=/var/lib/kintsugi/node]
+    # Waits until the node's replicas count again. The second form is for a node with TLS.
+    test: [CMD, sh, -c, "curl -fs http://127.0.0.1:7401/syncedz || curl -fsk https://127.0.0.1:7401/syncedz"]
     interval: 10s
     start_period: 1m
   mem_limit: 2g
@@ -29,21 +30,22 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
+# The archive is replayed in /var/tmp, to verify or restore it.
 services:
   kintsugi-1:
     <<: *node
     environment: {KINTSUGI_NODE: "1"}
-    volumes: ["data-1:/var/lib/kintsugi"]
+    volumes: ["data-1:/var/lib/kintsugi", /var/tmp]
     ports: ["127.0.0.1:7001:7001", "127.0.0.1:7201:7201", "127.0.0.1:7301:7301", "127.0.0.1:7401:7401"]
   kintsugi-2:
     <<: *node
     environment: {KINTSUGI_NODE: "2"}
-    volumes: ["data-2:/var/lib/kintsugi"]
+    volumes: ["data-2:/var/lib/kintsugi", /var/tmp]
     ports: ["127.0.0.1:7002:7001", "127.0.0.1:7202:7201", "127.0.0.1:7302:7301", "127.0.0.1:7402:7401"]
   kintsugi-3:
     <<: *node
     environment: {KINTSUGI_NODE: "3"}
-    volumes: ["data-3:/var/lib/kintsugi"]
+    volumes: ["data-3:/var/lib/kintsugi", /var/tmp]
     ports: ["127.0.0.1:7003:7001", "127.0.0.1:7203:7201", "127.0.0.1:7303:7301", "127.0.0.1:7403:7401"]
 
 volumes: {data-1: {}, data-2: {}, data-3: {}}

@@ -104,8 +104,9 @@ spec:
             httpGet: {path: /livez, port: 7401}
             periodSeconds: 10
             failureThreshold: 6
+          # Waits until the node's replicas count again, so that the disruption budget lets no second pod go before.
           readinessProbe:
-            httpGet: {path: /readyz, port: 7401}
+            httpGet: {path: /syncedz, port: 7401}
             periodSeconds: 2
             failureThreshold: 2
           resources:
@@ -119,7 +120,11 @@ spec:
             - {name: data, mountPath: /var/lib/kintsugi}
             - {name: secrets, mountPath: /etc/kintsugi, readOnly: true}
             - {name: shm, mountPath: /dev/shm}
+            - {name: scratch, mountPath: /var/tmp}
       volumes:
+        # The archive is replayed here, to verify or restore it.
+        - name: scratch
+          emptyDir: {}
         # For PostgreSQL's parallel queries.
         - name: shm
           emptyDir: {medium: Memory, sizeLimit: 256Mi}

@@ -3,6 +3,7 @@ import Authentication
 import ByteText
 import NIOCore
 import NIOHTTP1
+import Platform
 import Telemetry
 
 extension ConsoleServer {
@@ -18,8 +19,11 @@ extension ConsoleServer {
             return send(response)
         }
         let path = request.uri.cut(at: "?")?.before ?? request.uri
-        if path == "/livez" || path == "/readyz" {
-            let probe = path == "/livez" ? self.monitor.liveness : self.monitor.readiness
+        if ["/livez", "/readyz", "/syncedz"].contains(path) {
+            var probe = path == "/livez" ? self.monitor.liveness : self.monitor.readiness
+            if path == "/syncedz" {
+                probe = self.syncProbe.answer(probe, self.monitor.snapshot?.report, now: monotonicNow())
+            }
             return send(.json(probe, probe.ok ? .ok : .serviceUnavailable))
         }
         let admission = self.options.admission(of: request.headers, from: channel.remoteAddress?.ipAddress ?? "")

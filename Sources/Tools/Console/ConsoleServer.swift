@@ -18,6 +18,7 @@ package final class ConsoleServer {
     let peers: PeerReports
     let viewers = Viewers()
     let connections = Connections()
+    var syncProbe = SyncProbe()
     private let loop: any EventLoop
     private let started = monotonicNow()
     private var ledger: (json: [UInt8], entries: [LedgerEntry]) = ([], [])

@@ -29,6 +29,17 @@ paths:
         "503":
           description: Failed, with the reason
           content: {application/json: {schema: {$ref: "#/components/schemas/Probe"}}}
+  /syncedz:
+    get:
+      summary: Whether the node is ready, and its replicas have come to count since its start
+      security: []
+      responses:
+        "200":
+          description: OK
+          content: {application/json: {schema: {$ref: "#/components/schemas/Probe"}}}
+        "503":
+          description: Failed, with the reason
+          content: {application/json: {schema: {$ref: "#/components/schemas/Probe"}}}
   /metrics:
     get:
       summary: Metrics in the Prometheus text format
