@@ -41,7 +41,8 @@ licenses() {
 
 install -D -m 755 "$binary" "$root/usr/bin/kintsugi"
 strip --remove-section=.comment "$root/usr/bin/kintsugi"
-put "$root/usr/lib/systemd/system/kintsugi.service" < packaging/kintsugi.service
+install -m 755 packaging/kintsugi-address "$root/usr/bin"
+install -D -m 644 -t "$root/usr/lib/systemd/system" packaging/*.service
 "$binary" --generate-completion-script bash | sed '1{/^#!/d}' | put "$share/bash-completion/completions/kintsugi"
 "$binary" --generate-completion-script zsh | put "$share/zsh/vendor-completions/_kintsugi"
 "$binary" --generate-completion-script fish | put "$share/fish/vendor_completions.d/kintsugi.fish"

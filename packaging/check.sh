@@ -10,7 +10,7 @@ debootstrap --variant=minbase --include=adduser,systemd "${2:-bookworm}" "$root"
 cp "$1" "$root/kintsugi.deb"
 unshare --net --pid --fork --mount-proc="$root/proc" sh -ec 'ip link set lo up; exec chroot "$0" bash -exc "$1"' "$root" '
   dpkg --install /kintsugi.deb
-  systemd-analyze verify --man=no kintsugi.service
+  systemd-analyze verify --man=no kintsugi.service kintsugi-address.service
   runuser -u nobody -- kintsugi demo --kills 1
 
   # No systemd runs here, so setup stops before the service, whose command is run by hand.

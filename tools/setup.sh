@@ -50,10 +50,12 @@ elif [ "${1:-}" != build ]; then
   for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
     psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \
     chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps \
-    dpkg-shlibdeps:dpkg-dev; do
+    dpkg-shlibdeps:dpkg-dev keepalived:keepalived; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
+  # They read what `kintsugi connect` prints.
+  need ruby-activerecord ruby-pg
   # The system's own Python: the client library comes as a package for that one.
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3 python3-redis)
   # Debian's Valkey is too old for the commands that are compared with it. Those tests are skipped without one.

@@ -4,6 +4,7 @@
 # It runs until it is stopped, and the hosts end with it. Meanwhile `FOLDER/ssh 10.0.0.1 [COMMAND]` logs in as root, whose home
 # has the package. Each host is this machine's root file system under an overlay in memory, with a network of its own, so nothing
 # here is changed. They share /var/backups/kintsugi. `ssh`, `scp`, `systemctl` and `journalctl` are the stand-ins of stand-in.sh.
+# FOLDER/network is the namespace of their switch, with the ports host1 to host4, and 10.0.0.9 for clients. Each N is also fd00::N.
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 mkdir -p "$1"
@@ -26,6 +27,7 @@ make_host() {
   hostname "host$1"
   ip link add eth0 type veth peer name "host$1" netns 1
   ip address add "10.0.0.$1/24" dev eth0
+  ip address add "fd00::$1/64" dev eth0 nodad || true
   ip link set eth0 up
   ip link set lo up
   nsenter --target 1 --net ip link set "host$1" up master switch
@@ -42,7 +44,9 @@ make_network() {
   mount -t tmpfs -o mode=755 hosts "$folder/hosts"
   mkdir "$folder"/hosts/{pids,share}
   install -m 755 "$here/stand-in.sh" "$folder/hosts/ssh"
-  ip link add switch up type bridge
+  ip link add switch address 02:00:00:00:00:09 up type bridge
+  ip address add 10.0.0.9/24 dev switch
+  ip address add fd00::9/64 dev switch nodad || true
   for host in 1 2 3 4; do
     unshare --net --mount --uts "$0" "$folder" "$package" host $host &
     until [ -s "$folder/hosts/pids/10.0.0.$host" ]; do
@@ -59,7 +63,8 @@ case ${3:-} in
   network) make_network ;;
   *)
     setpriv --pdeathsig KILL unshare --net --mount --pid --fork --kill-child --mount-proc "$0" "$folder" "$package" network &
-    trap 'rm -f "$folder/ssh"' EXIT
+    trap 'rm -f "$folder"/{ssh,network}' EXIT
+    ln -sf "/proc/$!/ns/net" "$folder/network"
     printf '#!/bin/bash\nHOSTS=%q exec nsenter --mount=%q --pid=%q %q "$@"\n' "$folder/hosts/pids" "/proc/$!/ns/mnt" \
       "/proc/$!/ns/pid_for_children" "$folder/hosts/ssh" > "$folder/ssh"
     chmod 755 "$folder/ssh"

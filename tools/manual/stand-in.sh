@@ -2,7 +2,9 @@
 # What the manual needs of ssh, scp, systemctl and journalctl on the hosts of hosts.sh. It acts by the name that it is run under.
 set -euo pipefail
 path=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-unit=/lib/systemd/system/kintsugi.service log=/var/log/kintsugi.log pid_file=/run/kintsugi.pid
+name=kintsugi
+[[ $* != *kintsugi-address* ]] || name=kintsugi-address
+unit=/lib/systemd/system/$name.service log=/var/log/$name.log pid_file=/run/$name.pid
 
 of_unit() { sed -n "s/^$1=//p" $unit; }
 is_active() { [ -s $pid_file ] && kill -0 "$(< $pid_file)" 2> /dev/null; }
@@ -10,8 +12,12 @@ is_active() { [ -s $pid_file ] && kill -0 "$(< $pid_file)" 2> /dev/null; }
 # With the unit's command and user, and with only its paths writable. The rest of its sandbox needs systemd.
 start() {
   if is_active || [ ! -e "$(of_unit ConditionPathExists)" ]; then return; fi
+  for folder in $(of_unit RuntimeDirectory); do
+    rm -rf "/run/${folder:?}"
+    install -d -o "$(of_unit User)" "/run/$folder"
+  done
   # shellcheck disable=SC2016
-  setsid unshare --mount bash -ec '
+  env --default-signal setsid unshare --mount bash -ec '
     for place in $1; do [ ! -e "${place#-}" ] || mount --rbind "${place#-}" "${place#-}"; done
     mount -o remount,bind,ro /
     cd /

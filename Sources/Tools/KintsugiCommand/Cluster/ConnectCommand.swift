@@ -10,15 +10,17 @@ struct ConnectCommand: ParsableCommand {
         commandName: "connect",
         abstract: "Print an application's connection strings for a space: a Redis URL, a libpq URL or AWS variables.",
         discussion: """
-            They have every node's address, and the settings that survive a node's failure. --user names the application's \
+            They have the cluster's floating address, or else every node's, and say what survives a node's failure. \
+            --user names the application's \
             user. The cluster cannot tell its password, so ${PASSWORD} and ${SECRET_KEY} stand for its secrets, unless \
             --password-file has that password.
-              kintsugi connect orders --user shop --dir /var/lib/kintsugi
-              eval "$(kintsugi connect orders --user shop --password-file shop.password \\
-                --dir /var/lib/kintsugi)"
+              kintsugi connect orders --user shop
+              eval "$(kintsugi connect orders --user shop --password-file shop.password)"
+              kintsugi connect --haproxy > haproxy.cfg
             """)
 
-    @Argument(help: "The space's name.") var name: String
+    @Argument(help: "The space's name.") var name = ""
+    @Flag(help: "Print a whole configuration for HAProxy instead, which serves all spaces.") var haproxy = false
     @Option(
         help: ArgumentHelp(
             "Where the application has the certificate authority. Default: that of --tls-ca, or ca.pem.",
@@ -35,21 +37,29 @@ struct ConnectCommand: ParsableCommand {
 
     private var user: String { self.target.user ?? Account.defaultName }
 
+    func validate() throws {
+        if self.name.isEmpty, !self.haproxy { throw ValidationError("Name a space, or give --haproxy.") }
+        if self.haproxy, self.target.json { throw ValidationError("--haproxy prints no JSON.") }
+    }
+
     func run() throws {
         var (view, isUser) = try self.logIn()
+        let nodes = try decoded(NodeList.self, view.askOne(.node(.list)).text).nodes
+        let addresses = ClientAddresses(nodes: nodes, statuses: view.statuses())
+        let authority = view.access.tls.map { _ in self.caFile ?? self.target.trust.authority ?? "ca.pem" }
+        if self.haproxy {
+            return print(addresses.haproxyConfiguration(authority: authority.map(KeptSettings.anchored)))
+        }
         let spaces = try decoded(SpaceList.self, view.askOne(.space(.list)).text).spaces
         guard let space = spaces.first(where: { $0.name == self.name }) else {
             throw CommandFailure(code: 1, message: "There is no space '\(self.name)': see `kintsugi space list`.")
         }
         let account = try isUser ? nil : self.account(in: &view)
-        let nodes = try decoded(NodeList.self, view.askOne(.node(.list)).text).nodes
-        let addresses = ClientAddresses(nodes: nodes, statuses: view.statuses())
-        let authority = view.access.tls.map { _ in self.caFile ?? self.target.trust.authority ?? "ca.pem" }
         let known = isUser ? view.access.password.map(ConnectionStrings.urlEncoded) : nil
         let needsPassword = view.access.password != nil || account != nil
         var strings = ConnectionStrings(
             user: self.user, password: known ?? (needsPassword ? ConnectionStrings.passwordVariable : nil),
-            authority: authority)
+            authority: authority, floating: Self.floatingAddress(of: addresses))
         if let number = space.number {
             let sentinels = addresses.all(for: "sentinel")
             strings.addCache(
@@ -101,6 +111,16 @@ struct ConnectCommand: ParsableCommand {
             )
         }
         return account
+    }
+
+    private static func floatingAddress(of addresses: ClientAddresses) -> String? {
+        guard let host = addresses.statuses.compactMap(\.floating_address).first,
+            let port = addresses.all(for: "redis").first?.port
+        else { return nil }
+        if (try? ClientSocket(host: host, port: port, timeoutMilliseconds: 2000)) == nil {
+            note("Warning: no node answers at the floating address \(host). See: journalctl --unit kintsugi-address")
+        }
+        return host
     }
 
     private static func serviceName(at sentinel: HostPort, _ access: Access) -> String? {

@@ -13,13 +13,16 @@ struct ConnectionStrings {
     var password: String?
     /// The file with the certificate authority; nil for plain text.
     var authority: String?
+    /// The cluster's floating address.
+    var floating: String?
 
     private(set) var variables: [(name: String, value: String, comment: String?)] = []
 
-    init(user: String, password: String?, authority: String?) {
+    init(user: String, password: String?, authority: String?, floating: String?) {
         self.user = user
         self.password = password
         self.authority = authority
+        self.floating = floating
     }
 
     static func urlEncoded(_ text: String) -> String {
@@ -40,22 +43,35 @@ struct ConnectionStrings {
         self.authority?.fields("/", keepingEmpty: true).map(Self.urlEncoded).joined(separator: "/")
     }
 
+    /// For a client that takes one address.
+    private mutating func add(_ name: String, oneOf nodes: [HostPort], as url: (HostPort) -> String) {
+        var address = nodes.first
+        if let floating { address?.host = floating }
+        let comment =
+            self.floating == nil
+            ? "This is one node, and does not survive its failure. For an address that does: kintsugi connect --haproxy"
+            : "The floating address moves to a node that serves. Reconnect after an error."
+        self.add(name, address.map(url) ?? "", comment)
+    }
+
     mutating func addCache(number: Int, at nodes: [HostPort], sentinels: [HostPort], service: String?) {
-        let urls = nodes.map { "\(self.authority == nil ? "redis" : "rediss")://\(self.login)\($0.text)/\(number)" }
-        self.add("REDIS_URL", urls.first ?? "", "Any node serves it.")
+        let start = "\(self.authority == nil ? "redis" : "rediss")://\(self.login)"
+        func url(_ node: HostPort) -> String { "\(start)\(node.text)/\(number)" }
+        self.add("REDIS_URL", oneOf: nodes, as: url)
         self.add(
-            "REDIS_URLS", urls.joined(separator: ","),
+            "REDIS_URLS", nodes.map(url).joined(separator: ","),
             "A Redis URL has one host. After an error, try the next of these.")
         let options =
-            ["socket_connect_timeout=1", "socket_timeout=2", "health_check_interval=3"]
+            ["socket_connect_timeout=1", "socket_keepalive=true", "health_check_interval=3"]
             + (self.encodedAuthority.map { ["ssl_cert_reqs=required", "ssl_ca_certs=\($0)"] } ?? [])
         self.add(
             "REDIS_OPTIONS", options.joined(separator: "&"),
-            "For redis-py, append ?$REDIS_OPTIONS to a URL. Give other clients the same timeouts, in seconds.")
+            "For redis-py, append ?$REDIS_OPTIONS to a URL. To notice a silent node, add a socket_timeout above your longest blocking command."
+        )
         guard let service, !sentinels.isEmpty else { return }
         self.add(
             "REDIS_SENTINELS", sentinels.map(\.text).joined(separator: ","),
-            "A Sentinel client changes nodes by itself.")
+            "These survive a node's failure: a Sentinel client changes nodes by itself.")
         self.add("REDIS_SENTINEL_NAME", service)
     }
 
@@ -65,18 +81,25 @@ struct ConnectionStrings {
                 "connect_timeout=2", "keepalives_idle=2", "keepalives_interval=1", "keepalives_count=3",
                 "tcp_user_timeout=5000",
             ] + (self.encodedAuthority.map { ["sslmode=verify-full", "sslrootcert=\($0)"] } ?? [])
-        let hosts = nodes.map(\.text).joined(separator: ",")
+        let (start, query) = ("postgresql://\(self.login)", options.joined(separator: "&"))
+        guard self.floating == nil, nodes.count > 1 else {
+            return self.add("DATABASE_URL", oneOf: nodes) { "\(start)\($0.text)/\(name)?\(query)" }
+        }
+        // A URL has one host and one port. SQLAlchemy takes lists only from the query, and Rails 6 only as an encoded host.
+        let hosts = nodes.map(\.host).joined(separator: ",")
+        let ports = nodes.map { "\($0.port)" }.joined(separator: ",")
+        let port = nodes.allSatisfy { $0.port == nodes[0].port } ? ":\(nodes[0].port)" : ""
         self.add(
-            "DATABASE_URL", "postgresql://\(self.login)\(hosts)/\(name)?\(options.joined(separator: "&"))",
-            "libpq skips a node that has failed. Reconnect after an error.")
+            "DATABASE_URL", "\(start)\(Self.urlEncoded(hosts))\(port)/\(name)?host=\(hosts)&port=\(ports)&\(query)",
+            "This survives a node's failure: libpq tries the next. Reconnect after an error."
+                + (port.isEmpty ? " Rails 6 also needs PGPORT=\(ports)." : ""))
     }
 
     mutating func addBucket(_ name: String, at nodes: [HostPort], key: FilesEnvironment) {
-        let endpoints = nodes.map { "\(self.authority == nil ? "http" : "https")://\($0.text)" }
-        self.add("AWS_ENDPOINT_URL", endpoints.first ?? "", "Any node serves it.")
-        self.add(
-            "S3_ENDPOINTS", endpoints.joined(separator: ","),
-            "An SDK takes one endpoint. Put these behind a load balancer that checks /minio/health/ready.")
+        let scheme = self.authority == nil ? "http" : "https"
+        func url(_ node: HostPort) -> String { "\(scheme)://\(node.text)" }
+        self.add("AWS_ENDPOINT_URL", oneOf: nodes, as: url)
+        self.add("S3_ENDPOINTS", nodes.map(url).joined(separator: ","), "Each node's own. An SDK takes only one.")
         self.add("S3_BUCKET", name)
         self.add("AWS_ACCESS_KEY_ID", key.access_key)
         self.add("AWS_SECRET_ACCESS_KEY", key.secret_key)

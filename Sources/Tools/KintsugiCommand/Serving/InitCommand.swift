@@ -33,6 +33,13 @@ struct InitCommand: ParsableCommand {
         help:
             "Give the cluster its own certificate authority. Its nodes then require TLS, and renew their certificates.")
     var tls = false
+    @Option(help: ArgumentHelp("DNS names for the certificates, separated by commas. Needs --tls.", valueName: "list"))
+    var tlsNames: String?
+    @Option(
+        help: ArgumentHelp(
+            "A floating address for all protocols, which moves to a node that serves: \(FloatingAddress.form). Needs keepalived, and a network that allows VRRP.",
+            valueName: "ip"))
+    var address: String?
 
     func run() throws {
         let peers = PeerList.numbered(self.peers)
@@ -43,6 +50,18 @@ struct InitCommand: ParsableCommand {
             }
         }
         let addresses = seed.peers.compactMap { HostPort("\($0.host):\($0.port)") }
+        if let address {
+            guard let floating = FloatingAddress(address),
+                !addresses.contains(where: { FloatingAddress($0.host) == floating })
+            else { throw CommandFailure.usage("--address '\(address)' is not \(FloatingAddress.form).") }
+            seed.floatingAddress = floating.text
+        }
+        if let tlsNames {
+            if let complaint = self.tls ? Setting.tlsNames.complaint(about: tlsNames) : "needs --tls" {
+                throw CommandFailure.usage("--tls-names '\(tlsNames)' \(complaint).")
+            }
+            seed.tlsNames = Setting.hosts(tlsNames)?.joined(separator: ",")
+        }
         PeerList.warnings(about: addresses).forEach(note)
         guard let out else { return print(seed.text, terminator: "") }
         guard access(out, F_OK) != 0 else {

@@ -25,8 +25,9 @@ extension ServerConfiguration {
         }
         let isOwnPort = address.port != 0 && (self.ports.map(\.port) + [self.peerPort]).contains(address.port)
         self.monitor = monitor
-        self.onOpen = { [options, before = self.onOpen] logger in
+        self.onOpen = { [options, floating = self.floatingAddress, before = self.onOpen] logger in
             try await before?(logger)
+            if let floating { ServingPulse.start(for: floating, by: monitor) }
             var reason = "another listener of this node has that port"
             if isRequired || !isOwnPort {
                 do {

@@ -72,7 +72,7 @@ extension ServerConfiguration {
         let addresses = [self.peerAdvertised, settings.text(.consoleListen), listed.map { $0 + ":0" }]
         var names = addresses.compactMap { $0.flatMap { HostPort($0) }?.host }
         names += self.ports.map(\.host) + [self.redisAdvertised.host, "localhost", "127.0.0.1", "::1"]
-        names += settings.text(.tlsNames).flatMap(Setting.hosts) ?? []
+        names += [self.tlsNames, self.floatingAddress].flatMap { $0?.fields(",") ?? [] }
         if let domain = settings.text(.s3Domain), domain != "none" { names += [domain, "*." + domain] }
         return names.filter { !["0.0.0.0", "::"].contains($0) }.map { $0.lowercased() }
     }

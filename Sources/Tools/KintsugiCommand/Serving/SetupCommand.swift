@@ -20,7 +20,8 @@ struct SetupCommand: ParsableCommand {
             It finds this machine's address in the seed, and writes node.yaml, cluster.seed and password to /etc/kintsugi, \
             with a file served-... in which the node records that it has served. \
             The password comes from the seed, so it is the same on every machine. With a seed of `init --tls`, the node \
-            requires TLS. Existing files are kept, but for a seed from before a key rotation.
+            requires TLS. For a floating address it also writes keepalived.conf, and starts the service kintsugi-address. \
+            Existing files are kept, but for a seed from before a key rotation.
             """)
 
     @Option(help: ArgumentHelp("The cluster's seed, from `kintsugi init` or `kintsugi node add`.", valueName: "file"))
@@ -48,6 +49,7 @@ struct SetupCommand: ParsableCommand {
         }
         try self.checkHistory(of: seed, against: installed, in: directory)
         try Self.check(me, against: directory)
+        let keepalived = try self.keepalivedConfiguration(of: me, in: directory, by: seed)
         if mkdir(directory, 0o755) == 0 { chmod(directory, 0o755) }
         let password = try Self.password(of: seed, in: directory)
         // An empty disk could not rejoin with the old key.
@@ -60,7 +62,13 @@ struct SetupCommand: ParsableCommand {
         if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: seedPath) {
             try Self.install("", at: record.path, for: owner)
         }
-        if self.into == nil { try Self.startService(configuredIn: directory, restarts: isOutdated) }
+        if let keepalived {
+            // It stays root's, because keepalived runs whatever scripts it names.
+            try Self.install(keepalived.text, at: directory + "/keepalived.conf", for: nil, replaces: keepalived.isNew)
+        }
+        guard self.into == nil else { return }
+        try Self.startService(configuredIn: directory, restarts: isOutdated)
+        if let keepalived { try Self.start("kintsugi-address.service", restarts: keepalived.isNew) }
     }
 
     // MARK: Which node
@@ -120,7 +128,9 @@ struct SetupCommand: ParsableCommand {
             throw .configuration("\(directory)/password is empty. Put a password there, or delete it.")
         }
         guard let settings = LocalCluster.read(directory + "/node.yaml") else {
-            guard [7001, 7201, 7301, 7401].contains(where: { $0 == node.port || $0 == node.port + 400 }) else { return }
+            guard [7001, 7201, 7301, 7401, 7601].contains(where: { $0 == node.port || $0 == node.port + 400 }) else {
+                return
+            }
             throw .configuration(
                 "The peer port \(node.port) collides with a port for clients. Create a seed with another, such as 7101."
             )
@@ -158,6 +168,9 @@ struct SetupCommand: ParsableCommand {
     /// It listens on all addresses, because a machine often resolves its own name to loopback.
     private static func settings(of node: ClusterSeed.Node, in directory: String, by seed: ClusterSeed) -> String {
         let all = node.host.utf8.contains(UInt8(ascii: ":")) ? "[::]" : "0.0.0.0"
+        let clients = seed.floatingAddress.flatMap(FloatingAddress.init)?.isIPv6 == true ? "[::]" : all
+        let names = [(Setting.floatingAddress, seed.floatingAddress), (.tlsNames, seed.tlsNames)]
+            .compactMap { setting, value in value.map { "\(setting.rawValue): '\($0)'\n" } }.joined()
         let quoted = String(
             decoding: directory.utf8.flatMap { $0 == UInt8(ascii: "'") ? [$0, $0] : [$0] }, as: UTF8.self)
         let secure = """
@@ -174,14 +187,43 @@ struct SetupCommand: ParsableCommand {
             # Lets the node rejoin by itself after a disk replacement.
             seed: '\(quoted)/cluster.seed'
             password-file: '\(quoted)/password'
+            # A third of this machine's memory. Give all nodes the same value.
+            max-memory: \((MemoryLimit.ofProcess / 3) >> 20)mb
             redis:
               # PostgreSQL, S3 and the console are on this port + 200, 300 and 400.
-              listen: "\(all):7001"
+              listen: "\(clients):7001"
+            sentinel:
+              listen: "\(clients):7601"
             peer:
               # TCP and UDP. File contents use this port + 400.
               listen: "\(all):\(node.port)"
 
-            """ + (seed.authority.version > 0 ? secure : "")
+            """ + (seed.authority.version > 0 ? secure : "") + names
+    }
+
+    /// Nil if this machine is to hold no floating address. `isNew`: no existing file has that address.
+    private func keepalivedConfiguration(of node: ClusterSeed.Node, in directory: String, by seed: ClusterSeed)
+        throws(CommandFailure) -> (text: String, isNew: Bool)?
+    {
+        let path = directory + "/node.yaml"
+        let chosen = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.floatingAddress]
+        guard let text = chosen ?? seed.floatingAddress, text != "none" else { return nil }
+        guard let address = FloatingAddress(text), !seed.nodes.contains(where: { FloatingAddress($0.host) == address })
+        else { throw .configuration("floating-address '\(text)' is not \(FloatingAddress.form).") }
+        guard let interface = address.interface else {
+            note("Warning: this machine will never hold \(text), which is no free address of any of its subnets.")
+            return nil
+        }
+        guard
+            self.into != nil || ["/usr", "/usr/local"].contains(where: { access($0 + "/sbin/keepalived", X_OK) == 0 })
+        else {
+            throw .configuration(
+                "The floating address needs keepalived. Run `apt install keepalived`, and then this again.")
+        }
+        let existing = LocalCluster.read(directory + "/keepalived.conf")?.lines.map(\.trimmed) ?? []
+        return (
+            address.keepalivedConfiguration(on: interface, node: node.node.rawValue), !existing.contains(address.text)
+        )
     }
 
     private static func install(_ text: String, at path: String, for owner: passwd?, replaces: Bool = false)
@@ -215,16 +257,13 @@ struct SetupCommand: ParsableCommand {
                     "systemd is not running. As the user kintsugi, run: kintsugi serve --config /etc/kintsugi/node.yaml"
             )
         }
-        fflush(nil)
-        try Self.run("systemctl", "enable", "--now", "--no-block", "kintsugi.service")
-        if restarts { try Self.run("systemctl", "restart", "--no-block", "kintsugi.service") }
+        try Self.start("kintsugi.service", restarts: restarts)
         let path = directory + "/node.yaml"
         let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? "/var/lib/kintsugi"
         // The node saves its settings as soon as it has its directory, before it waits for the others.
         for _ in 0..<Self.startSeconds * 10 {
             guard KeptSettings.read(data).isEmpty else {
-                return print(
-                    "The node runs. When all machines are set up, check: kintsugi status --dir \(data.shellQuoted)")
+                return print("The node runs. When all machines are set up, check: kintsugi status")
             }
             usleep(100_000)
         }
@@ -234,6 +273,12 @@ struct SetupCommand: ParsableCommand {
     }
 
     private static let startSeconds = 20
+
+    private static func start(_ unit: String, restarts: Bool) throws(CommandFailure) {
+        fflush(nil)
+        try Self.run("systemctl", "enable", "--now", "--no-block", unit)
+        if restarts { try Self.run("systemctl", "restart", "--no-block", unit) }
+    }
 
     private static func run(_ words: String...) throws(CommandFailure) {
         let arguments = words.map { strdup($0) } + [nil]
