@@ -50,6 +50,7 @@ extension AdminService {
             chunks: chunks,
             unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
         if self.core.disks.slowDisk.isSlow { status.is_disk_slow = true }
+        status.floating_address = node.configuration.floatingAddress
         status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
