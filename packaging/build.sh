@@ -50,9 +50,6 @@ licenses | gzip -9n | put "$share/doc/kintsugi/third-party.gz"
 gzip -9n < CHANGELOG.md | put "$share/doc/kintsugi/NEWS.gz"
 sed 's#see LICENSE#see /usr/share/common-licenses/Apache-2.0#' NOTICE | put "$share/doc/kintsugi/copyright"
 cp -r Examples/monitoring "$share/doc/kintsugi/examples/"
-# In the repository's layout, so that its pages find each other.
-mkdir "$share/doc/kintsugi/manual"
-cp -r README.md CHANGELOG.md SECURITY.md docs "$share/doc/kintsugi/manual"
 chmod -R u=rwX,go=rX "$root"
 mkdir -p "$out"
 # The packaged program is stripped. These name the functions in its crash notes.

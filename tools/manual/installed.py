@@ -1,11 +1,13 @@
-"""Generates the man pages and the example settings file of a package from the binary's own help."""
+"""Generates the man pages and the example settings file of a package from the binary's help, and copies the manual."""
 
 import argparse
 import gzip
+import shutil
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
+from links import ROOT, lines_of, links_in
 from reference import Command, ask, flag, parse_command
 
 
@@ -50,6 +52,18 @@ def settings_file(serve: Command, settings: list[str]) -> Iterator[str]:
             yield f"#{by_flag[argument.name]}: {argument.syntax.partition(' ')[2]}"
 
 
+def manual_files() -> set[str]:
+    """The README and every file that its links lead to, so that no link of the installed manual is broken."""
+    found, unread = {"README.md"}, ["README.md"]
+    while unread:
+        page = unread.pop()
+        prose = [line for _, line, is_code in lines_of(page) if not is_code]
+        new = {target for line in prose for target, _ in links_in(page, line)} - found
+        found |= new
+        unread += [target for target in new if target.endswith(".md")]
+    return found
+
+
 def write(path: Path, lines: Iterator[str]) -> None:
     data = "".join(line + "\n" for line in lines).encode()
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -66,6 +80,10 @@ def main() -> None:
         if command.name == "kintsugi serve":
             settings = list(ask(options.kintsugi, "config", "show", "--json"))
             write(options.share / "doc/kintsugi/examples/node.yaml", settings_file(command, settings))
+    for name in manual_files():
+        copy = options.share / "doc/kintsugi/manual" / name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(ROOT / name, copy)
 
 
 if __name__ == "__main__":

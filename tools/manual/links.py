@@ -44,6 +44,15 @@ def anchors_of(page: str) -> set[str]:
     return anchors
 
 
+def links_in(page: str, line: str) -> Iterator[tuple[str, str]]:
+    """The path from the repository's root, and the anchor, of each link that does not lead to another site."""
+    for match in LINK.finditer(CODE_SPAN.sub("", line)):
+        link = urlsplit(match[1] or match[2])
+        if not link.scheme:
+            target = posixpath.join(posixpath.dirname(page), unquote(link.path)) if link.path else page
+            yield posixpath.normpath(target), link.fragment
+
+
 class Repository:
     def __init__(self) -> None:
         command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
@@ -55,16 +64,11 @@ class Repository:
         self.anchors = {str(file): anchors_of(str(file)) for file in files if file.suffix == ".md"}
 
     def broken_links(self, page: str, line: str) -> Iterator[str]:
-        for match in LINK.finditer(CODE_SPAN.sub("", line)):
-            link = urlsplit(match[1] or match[2])
-            if link.scheme:
-                continue
-            target = posixpath.join(posixpath.dirname(page), unquote(link.path)) if link.path else page
-            target = posixpath.normpath(target)
+        for target, anchor in links_in(page, line):
             if target not in self.paths:
                 yield f"the link's target {target} does not exist"
-            elif link.fragment and link.fragment not in self.anchors.get(target, ()):
-                yield f"{target} has no heading for #{link.fragment}"
+            elif anchor and anchor not in self.anchors.get(target, ()):
+                yield f"{target} has no heading for #{anchor}"
 
     def missing_files(self, line: str, is_code: bool) -> Iterator[str]:
         for match in PATH.finditer(line if is_code else LINK.sub("", line)):
