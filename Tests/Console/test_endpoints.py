@@ -187,7 +187,7 @@ def test_haproxy_checks_pass(cluster, tmp_path, has_password):
     (tmp_path / "password").write_text("PASSWORD")
     cluster.start(1, password_file=tmp_path / "password" if has_password else "none")
     documented = re.search(
-        r"```text\n(option tcp-check.*?)```", (ROOT / "docs/operating/monitoring.md").read_text(), re.DOTALL
+        r"```text\n(option tcp-check.*?)```", (ROOT / "docs/reference/monitoring.md").read_text(), re.DOTALL
     )[1]
     checks = {
         1: documented if has_password else "option redis-check",
