@@ -88,7 +88,7 @@ package final class NodeCore: CorePart {
             table, book: self.book, decisions: self.decisions, proof: self.proof, disks: self.disks, bulk: self.bulk,
             reporter: self.reporter, detector: detector)
         super.init(table)
-        for group in recovered.values where group.isDropped {
+        for group in recovered.values.sorted(by: { $0.group < $1.group }) where group.isDropped {
             // Whether its files went is not known.
             self.effects.obsoleteSnapshots.append((group.group, below: .max, keeping: []))
         }

@@ -67,7 +67,8 @@ final class CatalogFollower: CorePart {
             self.close(group)
             self.turnAway(at: group)
         }
-        for group in self.table.recovered.values where !group.isDropped && catalog.spaces.hasDropped(group.group) {
+        let dropped = self.table.recovered.values.filter { !$0.isDropped && catalog.spaces.hasDropped($0.group) }
+        for group in dropped.sorted(by: { $0.group < $1.group }) {
             // Dropped while this node was away.
             self.table.recovered[group.group] = nil
             self.forget(group.group)
