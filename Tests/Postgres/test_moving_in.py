@@ -147,6 +147,8 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
         create function raw(int) returns int language internal as 'int4abs';
         comment on function raw is 'fast'; grant execute on function raw, pg_reload_conf to hr;
         create function quiet() returns int set log_statement = 'none' return 1;
+        create function lax() returns int set plpgsql.variable_conflict = use_column return 1;
+        create cast (varchar as uuid) with inout; revoke execute on function akeys from public;
         create function note() returns event_trigger language plpgsql as 'begin end';
         create event trigger audit on sql_drop execute function note()"""
     move = ["space", "import", "other", old_database(old_server, "obstacles", schema)]
@@ -155,9 +157,12 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
     names = sorted(set(re.findall("--skip '(.*?)'", refusal(*move))))
     assert names == [
         "ACL FUNCTION pg_reload_conf()",
+        "ACL public.FUNCTION akeys(public.hstore)",
+        "CAST CAST (character varying AS uuid)",
         "EVENT TRIGGER audit",
         "EXTENSION moddatetime",
         "EXTENSION pg_buffercache",
+        "FUNCTION public.lax()",
         "FUNCTION public.quiet()",
         "FUNCTION public.raw(integer)",
         "TABLE public.cached",
