@@ -1,7 +1,9 @@
 """Standbys whose WAL ends within a record, that replay slowly, or that keep crashing."""
 
 import contextlib
+import os
 import re
+import signal
 import subprocess
 import time
 
@@ -105,16 +107,27 @@ def test_a_node_is_killed_while_it_drops_a_torn_record(cluster, shop, segments, 
     assert any(is_killed_in_time() for _ in range(10))
 
 
-def test_a_handover_does_not_wait_for_another_standbys_replay(cluster, shop):
-    _, slow, successor = shop.roles()
+@pytest.mark.parametrize("is_planned", [True, pytest.param(False, marks=pytest.mark.long)])
+def test_a_failover_does_not_wait_for_another_standbys_replay(cluster, shop, is_planned):
+    primary, slow, successor = shop.roles()
     shop.run("insert into t values (1)")
     eventually("the replay", lambda: shop.run_directly(slow, "table t"))
     server = shop.postmaster(slow)
     # A paused replay still shows signs of life, as a slow one does.
     shop.run_directly(slow, "select pg_wal_replay_pause()")
     shop.run("insert into t values (2)")
-    cluster.ask("transfer", "--group", "shop", "--to", str(successor))
-    eventually("the handover", lambda: shop.info()["leader"] == successor)
+    if is_planned:
+        cluster.ask("transfer", "--group", "shop", "--to", str(successor))
+        eventually("the handover", lambda: shop.info()["leader"] == successor)
+    else:
+        timeline = shop.info()["postgres"]["timeline"]
+        shop.run("select pg_logical_emit_message(true, '', repeat('x', 200000))")
+        eventually("the lag", lambda: shop.info()["postgres"]["copies"][slow - 1].get("replay_lag_bytes", 0) > 190000)
+        eventually("the replay", lambda: shop.info()["postgres"]["copies"][successor - 1].get("replay_lag_bytes") == 0)
+        os.kill(shop.postmaster(primary), signal.SIGQUIT)
+        eventually(
+            "the failover", lambda: (info := shop.info())["postgres"]["timeline"] > timeline and info.get("leader")
+        )
     shop.run("insert into t values (3)")
     assert shop.postmaster(slow) == server
     shop.run_directly(slow, "select pg_wal_replay_resume()")

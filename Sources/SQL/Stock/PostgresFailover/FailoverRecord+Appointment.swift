@@ -24,11 +24,18 @@ extension FailoverRecord {
         self.successor = nil
     }
 
-    /// If so, a standby that has acknowledged no more need not replay before it testifies: the successor wins a tie, and has every
+    /// If so, a standby that has acknowledged no more need not replay before it testifies: the witness that is preferred has every
     /// commit that the standby vouches for. Should the standby be appointed all the same, it gives up the term.
-    func hasSuccessor(besides node: Int, reaching position: WALPosition) -> Bool {
-        guard self.phase == .fencing, let successor, successor != node else { return false }
-        return self.fenced[successor].map { $0 >= position } ?? false
+    func prefersAnother(to node: Int, endingAt position: WALPosition) -> Bool {
+        guard self.phase == .fencing, self.successor != node else { return false }
+        if let successor, let end = self.fenced[successor], end >= position { return true }
+        var heard = self
+        heard.fenced[node] = position
+        heard.continuous = (self.continuous ?? []) + [node]
+        guard let best = heard.bestWitness(ranksEquals: true), best != node, let end = self.fenced[best] else {
+            return false
+        }
+        return end >= position
     }
 
     /// No witness has all that is known to be acknowledged, and these members may (rule 10).

@@ -65,7 +65,12 @@ package struct Supervisor: Sendable {
         package init() {}
     }
 
+    /// After a crash a standby may have more WAL than it has acknowledged, and would be rewound. So a short replay is awaited.
+    private static let replayGrace = Nanoseconds.seconds(1)
+
     private let me: Int
+    /// Of the term whose choice waits for this copy's replay.
+    private var replay = Stagnation<Int>()
     private var witness: Witness
     private var upgrader: Upgrader
 
@@ -97,7 +102,10 @@ package struct Supervisor: Sendable {
         case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start
         case .replaying:
-            guard let acknowledged, record.hasSuccessor(besides: self.me, reaching: acknowledged) else { return .wait }
+            guard let acknowledged, record.prefersAnother(to: self.me, endingAt: acknowledged),
+                record.successor.flatMap({ record.fenced[$0] }) != nil
+                    || self.replay.note(record.term, now: now) >= Self.replayGrace
+            else { return .wait }
             let testimony = self.witness.testify(record, acknowledged, isContinuous: true, in: surroundings, now: now)
             return testimony.map { .propose($0) } ?? .wait
         case .primary: return .kill

@@ -76,15 +76,20 @@ extension FailoverWorld {
         self.copies[slow].run.replaysUntil = self.now
     }
 
-    /// The successor may be behind, and it or the primary loses the end of its WAL in the middle of the handover.
+    /// The successor may be behind, and it or the primary loses the end of its WAL in the middle of a handover or a failover.
     private mutating func botchHandOver(to successor: Int, despite slow: Int) throws(Violation) {
         let victim = self.pick([self.record.primary, successor])
         if self.random.chance(1, in: 2) { self.lagging = [successor] }
         try self.run(for: .milliseconds(self.random.below(600)))
         guard self.survivesLoss else { return }
         self.copies[slow].run.backlog = .milliseconds(self.random.below(4000))
-        self.record.apply(.handOver(term: self.record.term, successor: successor))
-        try self.run(for: .milliseconds(self.random.below(300)))
+        let isPlanned = self.random.chance(1, in: 2)
+        if isPlanned {
+            self.record.apply(.handOver(term: self.record.term, successor: successor))
+        } else {
+            self.stopServer(self.record.primary)
+        }
+        try self.run(for: .milliseconds(self.random.below(isPlanned ? 300 : 1800)))
         self.damage(victim)
     }
 
