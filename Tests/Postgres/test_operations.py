@@ -59,13 +59,13 @@ def test_a_primary_that_cannot_commit_is_not_shown_as_serving(cluster, shop):
     await_incident(cluster, a, "postgres failed")
 
 
-@pytest.mark.parametrize("is_interrupted", [False, True])
-def test_an_old_primary_is_rewound_unless_a_rewind_was_interrupted(cluster, shop, is_interrupted):
+@pytest.mark.parametrize("obstacle", [None, "interrupted", "much WAL"])
+def test_an_old_primary_is_rewound_unless_that_was_interrupted_or_is_costly(cluster, shop, obstacle):
     a, b, c = shop.roles()
     shop.run("insert into t values (1)")
     shop.run_directly(a, "checkpoint")
     shop.run("select")
-    # A copy with more WAL than data would be cloned.
+    # A copy with less data than the primary has WAL is cloned.
     with (shop.path(a) / "data/base/ballast").open("w") as ballast:
         ballast.truncate(1 << 30)
     inode = (shop.path(a) / "data").stat().st_ino
@@ -73,11 +73,15 @@ def test_an_old_primary_is_rewound_unless_a_rewind_was_interrupted(cluster, shop
         shop.run_directly(a, "insert into t values (2)")
         cluster.kill(a)
     shop.run("insert into t values (3)", b)
-    if is_interrupted:
+    if obstacle == "interrupted":
         (shop.path(a) / "rewinding").touch()
+    wal = shop.path(shop.info()["leader"]) / "data/pg_wal/ballast"
+    with wal.open("w") as ballast:
+        ballast.truncate(1100 << 20 if obstacle == "much WAL" else 0)
     cluster.start(a)
     eventually("the rows", lambda: shop.run_directly(a, "table t order by 1") == [1, 3])
-    assert ((shop.path(a) / "data").stat().st_ino != inode) == is_interrupted
+    wal.unlink()
+    assert ((shop.path(a) / "data").stat().st_ino != inode) == bool(obstacle)
 
 
 def test_a_wiped_disk_is_cloned(cluster, shop):

@@ -40,17 +40,6 @@ extension LocalServer {
         self.kill()
         self.space.shared.quietly { $0.clonedBytes = 0 }
         defer { self.space.shared.quietly { $0.clonedBytes = nil } }
-        var hasRoom = true
-        func mayGoOn() -> Bool {
-            hasRoom = !self.directory.budget.isCritical
-            return hasRoom && keepWaiting()
-        }
-        do { try self.copyPrimary(record, mayGoOn) } catch {
-            throw hasRoom ? error : Failure("the clone was given up before it filled the disk")
-        }
-    }
-
-    private func copyPrimary(_ record: FailoverRecord, _ keepWaiting: KeepWaiting) throws {
         try self.replaceData(keepWaiting) {
             // A space that does not serve yet may be waiting for this clone.
             let uplink = try Uplink(self.space, .direct, record, isPaced: record.phase == .serving)
@@ -65,17 +54,22 @@ extension LocalServer {
         }
     }
 
-    /// Ends the tool when nothing arrives. The primary is also silent during the checkpoint that begins a clone, which may take
-    /// any time. So each attempt is twice as patient as the last.
+    /// Ends the tool before it fills the disk, and when nothing arrives. The primary is also silent during the checkpoint that
+    /// begins a clone, which may take any time. So each attempt is twice as patient as the last.
     private func fetch(with tool: String, _ arguments: [String], _ keepWaiting: KeepWaiting) throws {
         let limit = SilenceLimit(length: Self.fetchSilence << min(self.silentFetches, 10)) { child in
             // A clone's second process gets the WAL, which flows even if the files do not. It counts after the last file.
             let hasFiles = self.directory.has("data.new/global/pg_control")
             return child.activity.map { $0 &+ (hasFiles ? self.space.shared.quietly { $0.clonedBytes ?? 0 } : 0) }
         }
-        do { try self.run(tool, arguments, limit: limit, keepWaiting) } catch let error as SilenceLimit.Exceeded {
-            self.silentFetches += 1
-            throw error
+        var hasRoom = true
+        func mayGoOn() -> Bool {
+            hasRoom = !self.directory.budget.isCritical
+            return hasRoom && keepWaiting()
+        }
+        do { try self.run(tool, arguments, limit: limit, mayGoOn) } catch {
+            if error is SilenceLimit.Exceeded { self.silentFetches += 1 }
+            throw hasRoom ? error : Failure("\(tool) was given up before it filled the disk")
         }
         self.silentFetches = 0
     }
@@ -127,7 +121,8 @@ extension LocalServer {
     /// A failure leaves the mark, and the copy is cloned (rule 8).
     func rewind(_ record: FailoverRecord, from end: WALPosition, _ keepWaiting: @escaping KeepWaiting) throws {
         // `pg_rewind` copies all of the primary's WAL, which can be more than its data.
-        let walBytes = self.directory.bytes(in: "data/pg_wal")
+        let row = try AdminSession(self.space.connect(.direct, record)).run("SELECT sum(size) FROM pg_ls_waldir()")
+        let walBytes = row.first.flatMap { Int($0) } ?? .max
         guard walBytes < self.directory.bytes(in: "data/base"), !self.directory.budget.isCritical else {
             return self.giveUpCopy()
         }
