@@ -137,9 +137,9 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return [Room.ample, .tight, .scarce].flatMap { room in ranked.filter { self.condition(of: $0).room == room } }
     }
 
-    /// Whether a handover to this standby would gain nothing by waiting.
-    package func isReadyToLead(_ node: Int) -> Bool {
-        let awaitsSlots = self.specification?.syncsSlots == true && !self.slots(missingAt: node).isEmpty
+    /// Whether a handover to this standby would gain nothing by waiting. Standbys copy only failover slots.
+    package func isReadyToLead(_ node: Int, hasFailoverSlots: Bool) -> Bool {
+        let awaitsSlots = hasFailoverSlots && !self.slots(missingAt: node).isEmpty
         return !awaitsSlots && self.replayBacklog(of: node) == nil
     }
 

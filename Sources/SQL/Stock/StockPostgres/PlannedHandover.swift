@@ -40,11 +40,14 @@ struct PlannedHandover: Sendable {
         }
         // The primary would otherwise write its dirty pages when it has stopped serving.
         var keepWaiting = within(Self.limit.checkpoint, while: isWanted)
-        _ = try? AdminSession(self.space.connect(.direct, self.record), keepWaiting).run("CHECKPOINT", keepWaiting)
+        let failoverSlots = try? AdminSession(self.space.connect(.direct, self.record), keepWaiting).run(
+            "CHECKPOINT; SELECT count(*) FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'failover' = 'true'",
+            keepWaiting)
         keepWaiting = within(Self.limit.successor, while: isWanted)
         while keepWaiting() {
-            let isReady = self.space.shared.wait(atMost: .milliseconds(50)) { shared in
-                self.choice(in: shared).map(shared.record.isReadyToLead) == true ? true : nil
+            let isReady = self.space.shared.wait(atMost: .milliseconds(50)) { shared -> Bool? in
+                guard let successor = self.choice(in: shared) else { return nil }
+                return shared.record.isReadyToLead(successor, hasFailoverSlots: failoverSlots != ["0"]) ? true : nil
             }
             if isReady == true { return }
         }
