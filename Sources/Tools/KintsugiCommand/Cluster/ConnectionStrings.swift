@@ -66,7 +66,7 @@ struct ConnectionStrings {
             + (self.encodedAuthority.map { ["ssl_cert_reqs=required", "ssl_ca_certs=\($0)"] } ?? [])
         self.add(
             "REDIS_OPTIONS", options.joined(separator: "&"),
-            "For redis-py, append ?$REDIS_OPTIONS to a URL. To notice a silent node, add a socket_timeout above your longest blocking command."
+            "For redis-py, append ?$REDIS_OPTIONS to a URL. Add a socket_timeout above your longest blocking command: the default is 5 s, or none before redis-py 8."
         )
         guard let service, !sentinels.isEmpty else { return }
         self.add(
