@@ -91,7 +91,7 @@ struct NodeCommandTests {
         let old = try Self.serve(2, cluster.path + "/cluster.seed", cluster)
         defer { Self.end(old) }
         try eventually { !old.isRunning }
-        #expect(!old.isRunning && old.terminationStatus == 1)
+        #expect(!old.isRunning && old.terminationStatus == 73)
         let log = try String(contentsOfFile: "\(cluster.path)/2.log", encoding: .utf8)
         #expect(log.contains("Node 2 was removed from its cluster") && log.contains("kintsugi node add 2="))
     }

@@ -84,7 +84,7 @@ extension Runtime {
     var removal: ServerError {
         let node = self.configuration.node
         return ServerError(
-            code: 1,
+            code: 73,
             message:
                 "Node \(node) was removed from its cluster: the data in \(self.directory.path) is obsolete. To have the node back, ask another one (kintsugi node add \(node)=HOST:PORT), and start it with that file on an empty directory."
         )
