@@ -252,6 +252,7 @@ final class RedisConnection: ChannelInboundHandler {
     }
 
     static func text(_ address: SocketAddress?) -> String {
+        if address?.protocol == .unix { return "localhost:0" }
         guard let address, let host = address.ipAddress, let port = address.port else { return "" }
         return "\(host):\(port)"
     }

@@ -33,7 +33,7 @@ final class RedisFrontEnd {
     /// The nodes' runs, and the terms in which this node has since looked for subscribers that are gone.
     var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
 
-    init(_ node: ServiceHost, _ context: ServiceContext, service: RedisService) {
+    init(_ node: ServiceHost, _ context: ServiceContext, service: RedisService, local: LocalSockets?) {
         let (port, maxClients) = (service.ports[0], service.maxClients)
         let configuration = context.configuration
         // All clients' requests and replies may take half as much memory as the state, within bounds.
@@ -44,6 +44,7 @@ final class RedisFrontEnd {
         (options.maxRequests, options.maxRequestBytes) = node.maxOutstanding
         options.authenticator = configuration.authenticator
         options.tls = configuration.tls
+        options.local = local
         options.provingLoop = context.serverLoop
         self.node = node
         self.context = context

@@ -5,6 +5,8 @@ import Listening
 package import Logging
 package import NIOCore
 import NIOPosix
+import Node
+package import Platform
 package import Replication
 package import TLS
 import Telemetry
@@ -34,6 +36,7 @@ package struct RedisServerOptions: Sendable {
     package var maxRequestBytes = 64 << 20
     /// Nil: clients speak plain text.
     package var tls: ServerTLS?
+    package var local: LocalSockets?
     /// Where clients' proofs are computed: see `TLSHandler`.
     package var provingLoop: (any EventLoop)?
 
@@ -132,13 +135,31 @@ package final class RedisServer {
 
     func listen(as kind: RedisPort, host: String, port: Int) -> EventLoopFuture<Int> {
         let bound = NIOLoopBound(self, eventLoop: self.loop)
-        let bootstrap = ServerBootstrap(group: self.loop)
-            .serverChannelOption(.backlog, value: 4096)
+        return self.bootstrap(for: kind)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(Self.keepAlive(TCP_KEEPIDLE), value: SocketOptionValue(Self.keepAliveSeconds))
             .childChannelOption(Self.keepAlive(TCP_KEEPINTVL), value: SocketOptionValue(Self.keepAliveSeconds / 3))
             .childChannelOption(Self.keepAlive(TCP_KEEPCNT), value: 3)
+            .bind(address: host, port: port)
+            .map { channel in
+                bound.value.listeners.append(channel)
+                let port = channel.localAddress?.port ?? port
+                guard kind == .plain else { return port }
+                bound.value.port = port
+                if let socket = bound.value.options.local?.listen(host: host, port: port) {
+                    bound.value.bootstrap(for: kind).withBoundSocket(socket).whenSuccess {
+                        bound.value.listeners.append($0)
+                    }
+                }
+                return port
+            }
+    }
+
+    private func bootstrap(for kind: RedisPort) -> ServerBootstrap {
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
+        return ServerBootstrap(group: self.loop)
+            .serverChannelOption(.backlog, value: 4096)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 16 << 10, high: Self.uncountedBytes))
             .childChannelOption(.maxMessagesPerRead, value: 1)
@@ -147,13 +168,6 @@ package final class RedisServer {
             )
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel, on: kind) }
-            }
-        return bootstrap.bind(address: host, port: port)
-            .map { channel in
-                bound.value.listeners.append(channel)
-                let port = channel.localAddress?.port ?? port
-                if kind == .plain { bound.value.port = port }
-                return port
             }
     }
 
@@ -281,7 +295,7 @@ package final class RedisServer {
 
     private func accept(_ channel: any Channel, on port: RedisPort) throws {
         let connection = RedisConnection(id: self.nextID(), server: self, port: port)
-        if let tls = self.options.tls {
+        if try !channel.isLocalClient(), let tls = self.options.tls {
             try channel.pipeline.syncOperations.addHandler(
                 TLSHandler(tls, refusal: Self.wantsTLS, provingOn: self.options.provingLoop))
         }

@@ -2,6 +2,7 @@ import Cache
 import Formats
 import Journal
 package import Node
+import Platform
 package import Replication
 
 /// Caches, served over the Redis protocol. Its port also takes administrative commands (`KINTSUGI …`).
@@ -28,9 +29,10 @@ package struct RedisService: Service {
 
     package func open(_ context: ServiceContext) -> OpenService {
         let hashKey = HashKey(context.directory.identity.cluster)
+        let local = LocalSockets(ofNodeIn: context.directory.path)
         var service = OpenService(
             makeMachine: { Self.machine(of: $0, hashKey: hashKey) },
-            attach: { RedisFrontEnd($0, context, service: self) })
+            attach: { RedisFrontEnd($0, context, service: self, local: local) })
         service.makeShard = { Self.machine(of: nil, slots: $0, hashKey: hashKey) }
         return service
     }

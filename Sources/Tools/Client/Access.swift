@@ -1,4 +1,5 @@
 import ByteText
+package import Platform
 package import TLS
 
 /// What clients need to get in: a password, and how they know the nodes.
@@ -8,10 +9,13 @@ package struct Access: Sendable {
     package var password: String?
     /// Nil: plain text.
     package var tls: ClientTLS?
+    /// Of the node on this machine.
+    package var local: LocalSockets?
 
-    package init(password: String? = nil, tls: ClientTLS? = nil) {
+    package init(password: String? = nil, tls: ClientTLS? = nil, local: LocalSockets? = nil) {
         self.password = password
         self.tls = tls
+        self.local = local
     }
 
     /// The Redis command that logs in; nil without a password.

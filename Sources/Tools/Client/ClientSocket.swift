@@ -1,4 +1,5 @@
 import Glibc
+package import Platform
 import TLS
 
 package struct ClientError: Error, Sendable, CustomStringConvertible {
@@ -19,6 +20,8 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
 /// A blocking connection to one server, each step with a time limit.
 package final class ClientSocket {
     private let descriptor: Int32
+    /// It is one of the `LocalSockets`, which are not encrypted.
+    private(set) var isLocal = false
     private var buffer: [UInt8] = []
     private var offset = 0
     private var limitMilliseconds = 0
@@ -31,7 +34,13 @@ package final class ClientSocket {
 
     /// - Parameter host: a name, or an address of IPv4 or IPv6. Each address of a name is tried.
     /// - Throws: where nobody answers in time.
-    package init(host: String, port: Int, timeoutMilliseconds: Int) throws(ClientError) {
+    package init(host: String, port: Int, local: LocalSockets? = nil, timeoutMilliseconds: Int) throws(ClientError) {
+        if let descriptor = local?.connect(host: host, port: port) {
+            self.descriptor = descriptor
+            self.isLocal = true
+            self.limit(timeoutMilliseconds)
+            return
+        }
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
@@ -93,6 +102,7 @@ package final class ClientSocket {
 
     /// Has the server prove who it is; from here on both speak TLS.
     package func encrypt(_ tls: ClientTLS, host: String) throws(ClientError) {
+        guard !self.isLocal else { return }
         let connection = TLSConnection(tls.context, host: tls.checks(host) ? host : nil)
         self.tls = connection
         do throws(TLSFailure) { try connection.begin() } catch { throw Self.failure(error) }

@@ -27,7 +27,8 @@ package struct ClusterView: Sendable {
     private static func send(_ words: [String], to address: HostPort, as access: Access, patience: Int) -> RedisReply? {
         do {
             let client = try RedisClient(
-                host: address.host, port: address.port, tls: access.tls, timeoutMilliseconds: patience)
+                host: address.host, port: address.port, tls: access.tls, local: access.local,
+                timeoutMilliseconds: patience)
             if let login = access.login, case .error(let text) = try client.command(login) {
                 // It has closed the connection.
                 if text.hasPrefix(Self.wantsTLS) { return .error(text) }

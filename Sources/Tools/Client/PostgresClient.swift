@@ -9,8 +9,9 @@ package final class PostgresClient {
         host: String, port: Int, database: String, access: Access, timeoutMilliseconds: Int,
         parameters: [String: String] = [:]
     ) throws(ClientError) {
-        self.socket = try ClientSocket(host: host, port: port, timeoutMilliseconds: timeoutMilliseconds)
-        if let tls = access.tls {
+        self.socket = try ClientSocket(
+            host: host, port: port, local: access.local, timeoutMilliseconds: timeoutMilliseconds)
+        if let tls = access.tls, !self.socket.isLocal {
             // SSLRequest.
             try self.socket.send([0, 0, 0, 8, 4, 0xd2, 0x16, 0x2f])
             guard try self.socket.take(1).first == UInt8(ascii: "S") else {

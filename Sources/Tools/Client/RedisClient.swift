@@ -1,3 +1,5 @@
+package import Platform
+
 /// A reply of a RESP2 server.
 package indirect enum RedisReply: Sendable, Equatable {
     case simple(String)
@@ -22,9 +24,9 @@ package final class RedisClient {
 
     /// - Throws: `ClientError` where nobody answers in time.
     package init(
-        host: String, port: Int, tls: ClientTLS? = nil, timeoutMilliseconds: Int
+        host: String, port: Int, tls: ClientTLS? = nil, local: LocalSockets? = nil, timeoutMilliseconds: Int
     ) throws(ClientError) {
-        self.socket = try ClientSocket(host: host, port: port, timeoutMilliseconds: timeoutMilliseconds)
+        self.socket = try ClientSocket(host: host, port: port, local: local, timeoutMilliseconds: timeoutMilliseconds)
         if let tls { try self.socket.encrypt(tls, host: host) }
     }
 
