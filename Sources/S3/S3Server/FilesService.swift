@@ -6,6 +6,7 @@ import Formats
 import Journal
 import Listening
 package import Node
+import Platform
 package import Replication
 
 /// Files, served over S3. Their large contents travel between nodes as chunks, on a port of their own.
@@ -38,6 +39,7 @@ package struct FilesService: Service {
             node: identity.node.rawValue, run: identity.run, clusterSecret: context.directory.seed.key)
         options.authenticator = context.configuration.authenticator
         options.tls = context.configuration.tls
+        options.local = LocalSockets(ofNodeIn: context.directory.path)
         options.monitor = context.configuration.monitor
         options.domain = self.domain
         return OpenService(

@@ -7,7 +7,7 @@ package import NIOCore
 import NIOHTTP1
 import NIOPosix
 import Node
-import Platform
+package import Platform
 package import Replication
 import Synchronization
 package import TLS
@@ -24,6 +24,7 @@ package struct S3ServerOptions: Sendable {
     package var authenticator = Authenticator()
     /// Nil: clients speak plain text.
     package var tls: ServerTLS?
+    package var local: LocalSockets?
     /// In lower case. Hosts under it name a bucket.
     package var domain: String?
     package var monitor: NodeMonitor?
@@ -155,6 +156,19 @@ final class S3Listener: Sendable {
 
     /// - Returns: the port.
     func listen(host: String, port: Int) -> EventLoopFuture<Int> {
+        self.bootstrap().bind(address: host, port: port).flatMapThrowing { channel in
+            try self.keep(channel)
+            let port = channel.localAddress?.port ?? port
+            if let socket = self.options.local?.listen(host: host, port: port) {
+                self.bootstrap().withBoundSocket(socket).whenSuccess { local in
+                    channel.closeFuture.whenComplete { _ in local.close(promise: nil) }
+                }
+            }
+            return port
+        }
+    }
+
+    private func bootstrap() -> ServerBootstrap {
         let (idleTimeout, tls) = (self.options.idleTimeout, self.options.tls)
         return ServerBootstrap(group: self.service.node.serverLoop)
             .serverChannelOption(.backlog, value: 1024)
@@ -162,7 +176,7 @@ final class S3Listener: Sendable {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try self.keep(channel)
-                    if let tls {
+                    if try !channel.isLocalClient(), let tls {
                         try channel.pipeline.syncOperations.addHandler(TLSHandler(tls, refusal: Self.wantsTLS))
                     }
                     try channel.pipeline.syncOperations.configureHTTPServerPipeline(
@@ -173,11 +187,6 @@ final class S3Listener: Sendable {
                     let connection = try Connection(wrappingChannelSynchronously: channel)
                     Task { await self.serve(connection, watch) }
                 }
-            }
-            .bind(address: host, port: port)
-            .flatMapThrowing { channel in
-                try self.keep(channel)
-                return channel.localAddress?.port ?? port
             }
     }
 

@@ -42,22 +42,26 @@ package final class ClientListener: Sendable {
     }
 
     /// - Parameters:
+    ///   - local: one of the `LocalSockets`, which it takes over.
     ///   - accept: takes a connected socket.
     ///   - ended: the other end has closed the connection that `watch` was given this number for.
-    package func start(accept: @escaping @Sendable (Int32) -> Void, ended: @escaping @Sendable (UInt32) -> Void) {
+    package func start(
+        local: Int32? = nil, accept: @escaping @Sendable (Int32) -> Void, ended: @escaping @Sendable (UInt32) -> Void
+    ) {
         _ = kintsugi_poll_watch(self.poller, self.socket, 0, 0, 0)
+        if let local { _ = kintsugi_poll_watch(self.poller, local, .max, 0, 0) }
         self.thread.start(name: "postgres") {
             var event = kintsugi_ready()
             while true {
                 guard kintsugi_poll_wait(self.poller, &event, 1, -1) > 0 else { continue }
-                guard event.index == 0 else {
+                guard let listener = event.index == 0 ? self.socket : event.index == .max ? local : nil else {
                     ended(event.index)
                     continue
                 }
-                let client = Glibc.accept(self.socket, nil, nil)
+                let client = Glibc.accept(listener, nil, nil)
                 if client >= 0 {
                     _ = fcntl(client, F_SETFD, FD_CLOEXEC)
-                    accept(client)
+                    if listener != local || LocalSockets.admits(client) { accept(client) } else { close(client) }
                 } else if errno == EINVAL {
                     // `stop` has shut the listener down.
                     break
@@ -68,6 +72,7 @@ package final class ClientListener: Sendable {
             }
             close(self.poller)
             close(self.socket)
+            if let local { close(local) }
         }
     }
 

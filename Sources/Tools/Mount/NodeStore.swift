@@ -1,6 +1,7 @@
 package import Client
 package import Files
 import Glibc
+package import Platform
 import Synchronization
 
 /// Where a space is reached, and with which of S3's keys.
@@ -21,6 +22,7 @@ package struct NodeStoreOptions: Sendable {
     package var accessKey: String
     package var secretKey: String
     package var tls: ClientTLS?
+    package var local: LocalSockets?
     /// How long a request is tried before the program that made it hears of an error.
     package var patienceSeconds: Double = 30
     /// Requests are for the bucket that answered first, and fail once another has its name.
@@ -328,7 +330,8 @@ package final class NodeStore: MountStore {
         while let idle = self.state.withLock({ $0.idle[node]?.popLast() }) {
             if idle.since + Self.idleSeconds > Self.now, idle.socket.isOpen { return idle.socket }
         }
-        let socket = try ClientSocket(host: node.host, port: node.port, timeoutMilliseconds: Self.connectMilliseconds)
+        let socket = try ClientSocket(
+            host: node.host, port: node.port, local: self.options.local, timeoutMilliseconds: Self.connectMilliseconds)
         if let tls = self.options.tls { try socket.encrypt(tls, host: node.host) }
         return socket
     }

@@ -5,7 +5,7 @@ import Glibc
 package import Logging
 package import NIOCore
 import NIOPosix
-import Platform
+package import Platform
 package import PostgresRelay
 import Synchronization
 package import TLS
@@ -24,6 +24,7 @@ package final class PostgresServer: Sendable {
         package var authenticator = Authenticator()
         /// Nil: clients speak plain text.
         package var tls: ServerTLS?
+        package var local: LocalSockets?
         package var monitor: NodeMonitor?
         package var router: (any SessionRouter)?
         package var maxClients = 1000
@@ -89,6 +90,7 @@ package final class PostgresServer: Sendable {
             let listener = try ClientListener(host: self.options.host, port: self.options.port)
             self.state.withLock { $0.listener = listener }
             listener.start(
+                local: self.options.local?.listen(host: self.options.host, port: listener.port),
                 accept: { self.accept($0, from: listener) },
                 // What runs for a client that is gone ends: it may hold the lane.
                 ended: { id in self.state.withLock { $0.clients[Int32(id)] }?.cancellation.cancel(.gone) })

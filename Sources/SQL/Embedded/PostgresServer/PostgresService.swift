@@ -3,6 +3,7 @@ import Formats
 import Journal
 package import Node
 import Pages
+import Platform
 package import PostgresRelay
 package import Replication
 
@@ -28,6 +29,7 @@ package struct PostgresService: Service {
     package func open(_ context: ServiceContext) -> OpenService {
         let (configuration, identity) = (context.configuration, context.directory.identity)
         let pages = PageCache(bytes: self.pageCacheBytes ?? configuration.maxMemory / 4)
+        let local = LocalSockets(ofNodeIn: context.directory.path)
         return OpenService(
             makeMachine: { _ in DatabaseMachine(Self.views, cache: pages) },
             attach: { host in
@@ -38,6 +40,7 @@ package struct PostgresService: Service {
                     authenticator: configuration.authenticator, tls: configuration.tls,
                     maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger)
                 spaces.router = self.router
+                spaces.local = local
                 return RunningDatabases(spaces)
             })
     }

@@ -4,6 +4,7 @@ package import Logging
 package import NIOCore
 package import Node
 package import Pages
+import Platform
 import PostgresRelay
 package import Replication
 package import TLS
@@ -23,6 +24,7 @@ package final class PostgresSpaces: SpaceServer {
     private let monitor: NodeMonitor?
     private let logger: Logger
     var router: (any SessionRouter)?
+    var local: LocalSockets?
     private var relayPort = RelayPort.closed
     private var running: (server: PostgresServer, databases: SpaceDatabases)?
 
@@ -61,6 +63,7 @@ package final class PostgresSpaces: SpaceServer {
         options.authenticator = self.authenticator
         options.router = self.router
         options.tls = self.tls
+        options.local = self.local
         options.monitor = self.monitor
         let server = PostgresServer(databases, on: self.serverLoop, options: options, logger: self.logger)
         self.running = (server, databases)

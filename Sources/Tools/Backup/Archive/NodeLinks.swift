@@ -87,7 +87,8 @@ final class NodeLinks {
             throw ClientError(description: "its address is unknown")
         }
         let access = self.cluster.access
-        let client = try RedisClient(host: address.host, port: address.port, tls: access.tls, timeoutMilliseconds: 2000)
+        let client = try RedisClient(
+            host: address.host, port: address.port, tls: access.tls, local: access.local, timeoutMilliseconds: 2000)
         if let login = access.login, case .error(let text) = try client.command(login) {
             throw ClientError(description: text)
         }

@@ -19,8 +19,9 @@ final class BucketClient: Sendable {
             NodeStoreOptions.Address(host: $0.host, port: $0.port)
         }
         guard !nodes.isEmpty else { throw ClientError(description: "no node answers") }
-        let options = NodeStoreOptions(
+        var options = NodeStoreOptions(
             space: name, nodes: nodes, accessKey: key.access_key, secretKey: key.secret_key, tls: cluster.access.tls)
+        options.local = cluster.access.local
         let complaint = Complaint()
         self.complaint = complaint
         self.store = NodeStore(options) { text in complaint.text.withLock { $0 = text } }

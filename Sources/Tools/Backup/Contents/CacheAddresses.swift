@@ -13,7 +13,8 @@ package struct CacheAddresses {
     /// - Parameter number: to select.
     package func connect(to address: HostPort, number: Int) throws(ClientError) -> RedisClient {
         let client = try RedisClient(
-            host: address.host, port: address.port, tls: self.access.tls, timeoutMilliseconds: 20_000)
+            host: address.host, port: address.port, tls: self.access.tls, local: self.access.local,
+            timeoutMilliseconds: 20_000)
         for words in [self.access.login, ["SELECT", "\(number)"]] {
             guard let words else { continue }
             if case .error(let text) = try client.command(words) { throw ClientError(description: text) }

@@ -1,5 +1,6 @@
 import Database
 import Glibc
+import Platform
 import PostgresRelay
 import Synchronization
 import TLS
@@ -32,6 +33,8 @@ final class ClientStream: @unchecked Sendable {
         self.buffer.deallocate()
         self.sealed?.deallocate()
     }
+
+    var isLocal: Bool { LocalSockets.admits(self.socket) }
 
     /// Empty if the client is gone.
     var remoteHost: String {

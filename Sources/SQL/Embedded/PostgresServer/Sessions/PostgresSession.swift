@@ -344,7 +344,7 @@ final class PostgresSession {
     private func startUp() throws -> Bool {
         self.stream.allowance = .init(
             end: .after(milliseconds: self.server.options.loginMilliseconds), bytes: Self.maxLoginBytes)
-        let tls = self.relayed == nil ? self.server.options.tls : nil
+        let tls = self.relayed == nil && !self.stream.isLocal ? self.server.options.tls : nil
         // `sslnegotiation=direct`: without being asked, and by name.
         if let tls, try self.stream.peek() == ServerTLS.firstByte, try self.encrypt(tls) != "postgresql" {
             throw ProtocolViolation(message: "TLS without a request needs the application protocol \"postgresql\"")
