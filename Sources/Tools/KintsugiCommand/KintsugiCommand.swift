@@ -20,18 +20,54 @@ public struct KintsugiCommand: ParsableCommand {
             75 not ready in time; 78 bad configuration.
             """,
         version: "\(BuildIdentity.release) (\(BuildIdentity.commit))",
-        subcommands: [
-            InitCommand.self, SetupCommand.self, ServeCommand.self, ClusterCommand.self, DemoCommand.self,
-            StatusCommand.self,
-            TopCommand.self, IncidentsCommand.self, SpaceCommand.self, QuarantineCommand.self, NodeCommand.self,
-            UserCommand.self, ConnectCommand.self, KeyCommand.self, AuthorityCommand.self, AuditCommand.self,
-            FilesCommand.self,
-            MountCommand.self, BackupCommand.self,
-            DatabaseCommand.self, ScrubCommand.self, TransferCommand.self, JournalCommand.self, RecoverCommand.self,
-            ResumeCommand.self, DoctorCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,
-            SimulateCommand.self,
-            ConfigCommand.self,
-        ])
+        subcommands: Self.daily.map(\.command) + Self.groups.flatMap(\.commands))
+
+    private static let daily: [(command: any ParsableCommand.Type, summary: String)] = [
+        (StatusCommand.self, "Show the cluster's health, nodes and leaders"),
+        (DoctorCommand.self, "Check that the cluster is fit for production"),
+        (SpaceCommand.self, "Create and change caches, databases and buckets"),
+        (UserCommand.self, "Manage users and their rights"),
+        (ConnectCommand.self, "Print an application's connection strings"),
+        (BackupCommand.self, "Schedule, verify and restore backups"),
+    ]
+
+    private static let groups: [(task: String, commands: [any ParsableCommand.Type])] = [
+        ("Set up", [InitCommand.self, SetupCommand.self, ServeCommand.self, ConfigCommand.self]),
+        ("Watch", [TopCommand.self, IncidentsCommand.self, AuditCommand.self]),
+        ("Maintain", [NodeCommand.self, TransferCommand.self, KeyCommand.self, AuthorityCommand.self]),
+        ("Work with data", [FilesCommand.self, MountCommand.self, DatabaseCommand.self]),
+        (
+            "Repair",
+            [RecoverCommand.self, ResumeCommand.self, ScrubCommand.self, QuarantineCommand.self, JournalCommand.self]
+        ),
+        (
+            "Try and test",
+            [
+                DemoCommand.self, ClusterCommand.self, DrillCommand.self, BenchCommand.self, CompareCommand.self,
+                SimulateCommand.self,
+            ]
+        ),
+    ]
+
+    /// For a terminal of 80 by 24. The parser's own help takes three of those.
+    private static var overview: String {
+        let daily = Self.daily.map { "  " + $0.command._commandName.padded(to: 15) + $0.summary }
+        let others = Self.groups.map {
+            "\($0.task):".padded(to: 17) + $0.commands.map { $0._commandName }.joined(separator: "  ")
+        }
+        return """
+            A replicated data store for Redis, PostgreSQL and S3 clients.
+            USAGE: kintsugi <subcommand> [--help], or kintsugi --version
+
+            Every day:
+            \((daily + [""] + others).joined(separator: "\n"))
+
+            Try it: kintsugi demo, or kintsugi cluster start --nodes 3 --dir /tmp/k
+            Commands use this host's node, or else take --connect HOST:PORT or --dir DIR.
+            Exit codes: 0 done; 1 failed; 64 usage; 69 no node answers, or a port is taken;
+            73 data directory refused; 75 not ready in time; 78 bad configuration.
+            """
+    }
 
     public init() {}
 
@@ -42,6 +78,10 @@ public struct KintsugiCommand: ParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         // A pipe gets whole lines too, so that progress is seen as it happens.
         kintsugi_buffer_lines()
+        if [[], ["--help"], ["-h"], ["help"]].contains(words) {
+            print(Self.overview)
+            Glibc.exit(0)
+        }
         do {
             var command = try Self.parseAsRoot(words)
             if var command = command as? any AsyncParsableCommand {
@@ -73,7 +113,11 @@ public struct KintsugiCommand: ParsableCommand {
             guard !choices.isEmpty, word != "help", word.utf8.first != UInt8(ascii: "-") else { return nil }
             guard let chosen = choices.first(where: { $0._commandName == word }) else {
                 let names = choices.filter { $0.configuration.shouldDisplay }.map { $0._commandName }
-                let guess = Spelling.nearest(to: word, among: names, within: 2)
+                // Two edits lead from `revoke` to `remove`.
+                let harmless = names.filter { !["remove", "drop", "prune", "kill"].contains($0) }
+                let guess =
+                    Spelling.nearest(to: word, among: names, within: 1)
+                    ?? Spelling.nearest(to: word, among: harmless, within: 2)
                 return "Unknown command '\(path) \(word.prefix(100))'. "
                     + (guess.map { "Did you mean '\(path) \($0)'?" }
                         ?? "Choose one of: \(names.joined(separator: ", ")).")
