@@ -2,14 +2,32 @@ import BackupFormat
 import Glibc
 import Platform
 
-/// Backups in a directory, readable by their owner only.
+/// Backups in a directory, readable by their owner only. Root writes as the user whose backups are there.
 final class DirectoryStore: ObjectStore {
     private let root: String
     private var prepared: Set<Folder> = []
+    private lazy var owner: Owner? = {
+        let backups = "\(self.root)/\(Folder.backups.rawValue)"
+        // NFS may keep root out.
+        let isClosed = access(self.root, X_OK) != 0
+        return Owner(of: isClosed ? self.root + "/" : backups).flatMap { $0.reaches(self.root) ? $0 : nil }
+    }()
 
     init(_ root: String) { self.root = root }
 
     private func path(_ folder: Folder, _ name: String = "") -> String { "\(self.root)/\(folder.rawValue)/\(name)" }
+
+    private func asOwner<Value>(_ body: () throws -> Value) rethrows -> Value {
+        guard let owner else { return try body() }
+        return try owner.onThisThread(body)
+    }
+
+    /// Root comes first, since earlier releases have left files of root's among the owner's.
+    private func reading<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch let error as FileError where error.code == EACCES {
+            return try self.asOwner(body)
+        }
+    }
 
     /// The directory above is never made: it may be on a file system that is not mounted.
     private func prepare(_ folder: Folder) throws {
@@ -25,6 +43,10 @@ final class DirectoryStore: ObjectStore {
     }
 
     func put(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
+        try self.asOwner { try self.write(bytes, as: name, in: folder) }
+    }
+
+    private func write(_ bytes: [UInt8], as name: String, in folder: Folder) throws {
         try self.prepare(folder)
         // An empty file is whole at once.
         let temporary = bytes.isEmpty ? self.path(folder, name) : self.temporary(for: name, in: folder)
@@ -50,20 +72,20 @@ final class DirectoryStore: ObjectStore {
 
     func get(_ name: String, in folder: Folder, range: Range<Int>) throws -> [UInt8]? {
         let path = self.path(folder, name)
-        do throws(FileError) {
-            let file = try Files.open(path, O_RDONLY)
+        do {
+            let file = try self.reading { try Files.open(path, O_RDONLY) }
             defer { close(file) }
             return try Files.read(file, at: range.lowerBound, count: min(range.count, Files.size(file)), path: path)
-        } catch {
-            guard error.code == ENOENT else { throw error }
-            return nil
-        }
+        } catch let error as FileError where error.code == ENOENT { return nil }
     }
 
     func list(_ folder: Folder) throws -> [String: Int] { try self.list(folder, NameRange()) }
 
     func list(_ folder: Folder, _ range: NameRange) throws -> [String: Int] {
-        let path = self.path(folder)
+        try self.reading { try self.sizes(in: self.path(folder), range) }
+    }
+
+    private func sizes(in path: String, _ range: NameRange) throws -> [String: Int] {
         guard let directory = opendir(path) else {
             guard errno == ENOENT else { throw FileError(call: "opendir", path: path, code: errno) }
             return [:]
@@ -95,12 +117,13 @@ final class DirectoryStore: ObjectStore {
 
     func delete(_ name: String, in folder: Folder) throws {
         let path = self.path(folder, name)
-        guard unlink(path) == 0 || errno == ENOENT else {
-            let error = FileError(call: "unlink", path: path, code: errno)
+        let code = self.asOwner { unlink(path) == 0 ? 0 : errno }
+        guard code == 0 || code == ENOENT else {
+            let error = FileError(call: "unlink", path: path, code: code)
             if error.code == EPERM || error.code == EACCES { throw DeletionRefused("\(error)") }
             throw error
         }
         // After a power cut, a manifest must not return without its packs.
-        if folder == .backups { try Files.syncDirectory(self.path(folder)) }
+        if folder == .backups { try self.asOwner { try Files.syncDirectory(self.path(folder)) } }
     }
 }
