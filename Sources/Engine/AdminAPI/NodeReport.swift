@@ -15,6 +15,15 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package init() {}
     }
 
+    package struct Host: Codable, Equatable, Sendable {
+        /// The machine's, or the limit of the control group.
+        package var memory_bytes: Int?
+        /// Whether the schedule's directory has its last backup here, and is writable. Missing while that is not known.
+        package var shares_backups: Bool?
+
+        package init() {}
+    }
+
     /// Work that keeps the node from full service.
     package struct Progress: Codable, Equatable, Sendable {
         /// bytes, entries or chunks.
@@ -143,6 +152,7 @@ package struct NodeReport: Codable, Equatable, Sendable {
     /// True while the cluster's old key is still accepted, and otherwise missing.
     package var rotates_key: Bool?
     package var resources = Resources()
+    package var host: Host?
     package var progress: Progress?
     /// The URL of its console.
     package var console: String?

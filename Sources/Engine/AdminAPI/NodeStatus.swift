@@ -31,6 +31,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         @Nullable package var encrypted: Bool?
         /// Why the two nodes refuse each other's connections, if only an operator can change that.
         package var refusal: String?
+        /// True if its heartbeats arrive only over TCP, and otherwise missing.
+        package var lacks_udp: Bool?
         /// Missing unless it is behind in groups that this node leads.
         package var catch_up: CatchUp?
 

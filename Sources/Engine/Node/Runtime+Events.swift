@@ -12,6 +12,7 @@ extension Runtime {
         case .catalogChanged:
             for server in self.servers { server.spacesChanged() }
             self.tellServices(.spacesChanged)
+        case .datagramsLost(let node, let areLost): self.monitoring.lacksDatagrams[node] = areLost ? true : nil
         case .contentsDue: self.contents?.spacesChanged()
         case .contentsApplied: self.contents?.entriesApplied()
         case .bansChanged(let bans): RequestWatch.enforce(bans)

@@ -16,6 +16,7 @@ struct Monitoring {
     static let maxIncidents = 100
 
     var isStopping = false
+    var lacksDatagrams: [NodeID: Bool] = [:]
     fileprivate var due = Clock.now
     fileprivate var secondBegan = Clock.now
     fileprivate var load = LoadHistory()
@@ -115,6 +116,7 @@ extension Runtime {
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
         report.progress = self.withEstimate(self.progress(report.status), now: now)
         if !report.has_majority { report.progress?.seconds_left = nil }
+        report.host = self.configuration.monitor?.host
         report.console = self.configuration.monitor?.console
         report.backups = NodeReport.Backups(self.backupStatus, now: Int(Clock.wall.nanoseconds / 1_000_000_000))
         report.quarantined_writes = Int(

@@ -42,6 +42,7 @@ package final class NodeMonitor: Sendable {
         var snapshot: NodeSnapshot?
         var time: UInt64 = 0
         var console: String?
+        var host = NodeReport.Host()
         var relay: Relay?
     }
 
@@ -77,6 +78,11 @@ package final class NodeMonitor: Sendable {
     package var console: String? {
         get { self.published.withLock { $0.console } }
         set { self.published.withLock { $0.console = newValue } }
+    }
+
+    package var host: NodeReport.Host {
+        get { self.published.withLock { $0.host } }
+        set { self.published.withLock { $0.host = newValue } }
     }
 
     package var relay: Relay? {

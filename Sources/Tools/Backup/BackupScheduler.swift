@@ -48,6 +48,7 @@ package struct BackupScheduler: Sendable {
     /// It runs until the process ends.
     package func start() {
         ArchiveKeeper(monitor: self.monitor, logger: self.logger, view: self.view, verify: self.verify).start()
+        ShareWatch(monitor: self.monitor).start()
         let thread = JoinableThread()
         thread.start(name: "backup schedule") {
             var seen: (running: BackupStatus.Attempt?, since: UInt64) = (nil, monotonicNow())

@@ -26,6 +26,7 @@ extension AdminService {
                 id: peer.node.number, redis: self.redisAddress(of: peer.node), up: peer.isUp,
                 encrypted: node.transport.isEncrypted(peer.node))
             status.refusal = node.transport.lastingRefusal(of: peer.node)?.description
+            status.lacks_udp = peer.isUp ? node.monitoring.lacksDatagrams[peer.node] : nil
             status.catch_up = self.core.bulk.catchUp(of: peer.node).map {
                 NodeStatus.CatchUp(
                     spaces: $0.groups, bytes_sent: $0.bytesSent, bytes_left: $0.bytesLeft, seconds_left: $0.secondsLeft,

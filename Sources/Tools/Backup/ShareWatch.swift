@@ -1,0 +1,36 @@
+import AdminAPI
+import BackupFormat
+import Glibc
+import Platform
+import Telemetry
+
+/// Finds out, for `kintsugi doctor`, whether this node could continue a schedule in a directory. Only the node can tell: its
+/// service has mounts and a user of its own.
+struct ShareWatch {
+    let monitor: NodeMonitor
+
+    /// It runs until the process ends.
+    func start() {
+        let thread = JoinableThread()
+        thread.start(name: "backup share") {
+            while true {
+                sleep(2)
+                // A share that hangs leaves it unknown.
+                self.monitor.host.shares_backups = nil
+                self.monitor.host.shares_backups = self.monitor.snapshot.flatMap(Self.isShared)
+            }
+        }
+        thread.detach()
+    }
+
+    private static func isShared(_ snapshot: NodeSnapshot) -> Bool? {
+        let status = snapshot.backupStatus
+        guard let target = try? BackupTarget(secrets: snapshot.backups.secrets), target.isDirectory,
+            let last = status.last_written
+        else { return nil }
+        let repository = Repository(DirectoryStore(target.location), seal: Seal(key: target.key))
+        let series = HistoryName(ofCluster: snapshot.report.cluster, status).series
+        return (try? repository.confirmPresence(of: last, in: series)) != nil
+            && access("\(target.location)/\(Folder.backups.rawValue)", W_OK) == 0
+    }
+}
