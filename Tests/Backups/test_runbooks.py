@@ -1,4 +1,7 @@
-"""Runs the commands of the runbooks that open docs/operating/backup.md, as they stand there."""
+"""Runs the commands of the runbooks that open docs/operating/backup.md, on loopback and without root.
+
+Tests/Deploy/test_recovery.py follows them on installed hosts.
+"""
 
 import re
 import subprocess
@@ -15,9 +18,10 @@ OLD, NEW = items("old"), items("new")
 
 
 def runbook(title, replacements):
-    """Its commands, as words."""
+    """Its backup commands, as words."""
     section = MANUAL.split(f"\n## {title}\n")[1].split("\n## ")[0]
     lines = [line for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL) for line in block.splitlines()]
+    lines = [line if " list " in line else line + " --dir DIR" for line in lines if line.startswith("kintsugi backup ")]
     replacements = replacements | {"kintsugi": BINARY}
     return [[str(replacements.get(word, word)) for word in line.split()] for line in lines]
 
@@ -27,12 +31,12 @@ def follow(words):
 
 
 def places(folder, key):
-    return {"/backups": folder / "backups", "backup.key": key[1], "/var/lib/kintsugi": folder / "k"}
+    return {"/var/backups/kintsugi": folder / "backups", "backup.key": key[1], "DIR": folder / "k"}
 
 
 def test_i_deleted_something(tmp_path, key):
     with one_node(tmp_path / "k", PORT) as kintsugi:
-        shop = Space.create(kintsugi, "shop", "database", OLD)
+        shop = Space.create(kintsugi, "orders", "database", OLD)
         photos = Space.create(kintsugi, "photos", "files", {"2024/a": b"deleted", "2025/b": b"old"})
         before = kintsugi("backup", "create", tmp_path / "backups", *key)["id"]
         shop.write(NEW)
@@ -42,7 +46,7 @@ def test_i_deleted_something(tmp_path, key):
         find, beside, replace, files = runbook("I deleted something", places(tmp_path, key) | {"ID": before})
         assert before in follow(find)
         follow(beside)
-        assert [Space(kintsugi, "shop-old").read(), shop.read()] == [OLD, NEW]
+        assert [Space(kintsugi, "orders-old").read(), shop.read()] == [OLD, NEW]
         follow(replace)
         assert shop.read() == OLD
         follow(files)
@@ -65,9 +69,8 @@ def test_a_majority_is_lost(tmp_path):
             cluster.kill(node)
         cluster.stop(1)
 
-    folders = {"/var/lib/kintsugi": tmp_path / "old/1", "/var/lib/kintsugi-new": tmp_path / "new"}
-    recover, serve = runbook("A majority is lost", folders)
-    follow(recover)
+    follow([BINARY, "recover", "--survivors", tmp_path / "old/1", "--dir", tmp_path / "new"])
+    serve = [BINARY, "serve", "--dir", tmp_path / "new"]
     environment = ENVIRONMENT | {"KINTSUGI_REDIS_LISTEN": f"{HOST}:{PORT + 1}"}
     with (tmp_path / "log").open("w") as log, subprocess.Popen(serve, env=environment, stdout=log) as node:
         try:
@@ -85,9 +88,9 @@ def test_the_site_is_gone(tmp_path, key):
     kinds = ["cache", "database", "files"]
     with one_node(tmp_path / "old", PORT) as kintsugi:
         numbers = [Space.create(kintsugi, kind, kind, OLD).info["number"] for kind in kinds]
-        kintsugi("backup", "create", tmp_path / "backups", *key)
+        latest = kintsugi("backup", "create", tmp_path / "backups", *key)["id"]
     with one_node(tmp_path / "k", PORT) as kintsugi:
-        for words in runbook("The site is gone", places(tmp_path, key)):
+        for words in runbook("The site is gone", places(tmp_path, key) | {"ID": latest}):
             follow(words)
         assert [listed(kintsugi)[kind]["number"] for kind in kinds] == numbers
         assert all(Space(kintsugi, kind).read() == OLD for kind in kinds)

@@ -13,7 +13,7 @@ extension ClusterView {
     var silence: CommandFailure {
         func failure(_ message: String) -> CommandFailure { CommandFailure(code: 69, message: message) }
         if let distrust, self.access.tls == nil || distrust.contains("certificate") {
-            let advice = "On a node, `kintsugi ca --dir /var/lib/kintsugi` prints the cluster's current authority."
+            let advice = "On a node, `kintsugi ca` prints the cluster's current authority."
             return failure("Cannot connect to the nodes: \(distrust). \(advice)")
         }
         if self.wantsPassword {

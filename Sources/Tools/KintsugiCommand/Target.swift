@@ -4,12 +4,15 @@ import ByteText
 import Client
 import FoundationEssentials
 import LocalCluster
+import Platform
 import Terminal
 
 /// The cluster that a command is about.
 struct Target: ParsableArguments {
-    @Option(help: ArgumentHelp("A node's data directory, or that of a local cluster.", valueName: "dir")) var dir:
-        String?
+    @Option(
+        help: ArgumentHelp(
+            "A node's data directory, or that of a local cluster. Default: this host's node.", valueName: "dir"))
+    var dir: String?
     @Option(help: ArgumentHelp("Redis address of any node.", valueName: "host:port")) var connect: String?
     @Option(help: ArgumentHelp("A file that holds the clients' password.", valueName: "file")) var passwordFile: String?
     @Option(help: ArgumentHelp("Log in as this user, whose password is in --password-file.", valueName: "name"))
@@ -17,8 +20,27 @@ struct Target: ParsableArguments {
     @OptionGroup var trust: TrustOptions
     @Flag(help: "Print one JSON object.") var json = false
 
+    /// That of `--dir`, or else of this host's node unless another is named.
+    var directory: String? { try? self.findDirectory() }
+    var nodeDirectory: String? { self.directory.flatMap { LocalCluster.isNodeDirectory($0) ? $0 : nil } }
+    var hasCluster: Bool { self.connect != nil || self.directory != nil }
+
+    private func findDirectory() throws -> String? {
+        guard self.dir == nil, self.connect == nil, let installed = try InstalledNode.directory() else {
+            return self.dir
+        }
+        guard LocalCluster.isNodeDirectory(installed) else {
+            throw CommandFailure(
+                code: 69,
+                message:
+                    "This host's node has no data in \(installed): see `systemctl status kintsugi`, or ask another node with --connect HOST:PORT."
+            )
+        }
+        return installed
+    }
+
     func view() throws -> ClusterView {
-        var view = try ClusterView(dir: self.dir, connect: self.connect)
+        var view = try ClusterView(dir: self.findDirectory(), connect: self.connect)
         let named = self.passwordFile ?? ProcessInfo.processInfo.environment[Setting.passwordFile.environmentName]
         if let passwordFile = named {
             guard let text = LocalCluster.read(passwordFile) else {
@@ -29,8 +51,14 @@ struct Target: ParsableArguments {
         guard self.user == nil || named != nil else { throw CommandFailure.usage("--user needs --password-file.") }
         view.access.user = self.user
         if var tls = try self.trust.chosen() {
-            if self.dir != nil { tls.localHost = view.addresses.first?.address.host }
+            if self.connect == nil { tls.localHost = view.addresses.first?.address.host }
             view.access.tls = tls
+            view.access.local = nil
+        }
+        if let other = self.nodeDirectory.flatMap(RunRecord.read)?.substitute(
+            for: view.addresses[0].address, as: view.access)
+        {
+            view.addresses = [(0, other)]
         }
         return view
     }
@@ -43,6 +71,8 @@ struct Target: ParsableArguments {
         ]
         return options.compactMap { name, value in value.map { "--\(name) \($0.shellQuoted)" } }.joined(separator: " ")
     }
+
+    func command(_ words: String) -> String { "kintsugi \(words) \(self.flags)".trimmed }
 
     /// See `ClusterView.askOne`.
     func ask(_ request: AdminRequest) throws -> (text: String, node: HostPort) {
@@ -90,6 +120,7 @@ extension ClusterView {
         address.host = ["0.0.0.0": "127.0.0.1", "::": "::1"][address.host] ?? address.host
         self.init(addresses: [(0, address)], access: Access(nodeDirectory: directory))
         self.access.tls?.localHost = address.host
+        self.access.local = LocalSockets(ofNodeIn: directory, ownHost: address.host)
     }
 
     /// Where the node of a data directory last served. Never a guess: another cluster may have the default port.

@@ -45,14 +45,14 @@ package struct Rotting: Sendable {
 
     mutating func below(_ bound: Int) -> Int { Int(self.random.below(UInt64(bound))) }
 
-    /// Any file of the directory but the lock, the spare copy of the settings and what was set aside as lost; nil where there is none.
+    /// Any file of the directory but the lock, the other files of settings and what was set aside as lost; nil where there is none.
     ///
     /// Three of four places in a segment of the journal are among what was written: most of a segment is empty, and nobody
     /// would miss it.
     mutating func damage(_ directory: String) throws -> Place? {
         var files: [String] = []
         for name in Files.list(directory)
-        where !["LOCK", "serve.settings.copy"].contains(name) && !name.hasPrefix("lost-") {
+        where !["LOCK", "serve.settings.copy", "serve.settings.run"].contains(name) && !name.hasPrefix("lost-") {
             let inner = Files.list(directory + "/" + name)
             files += inner.isEmpty ? [name] : inner.map { name + "/" + $0 }
         }

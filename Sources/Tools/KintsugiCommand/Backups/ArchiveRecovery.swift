@@ -19,8 +19,8 @@ struct ArchiveRecovery: ParsableArguments {
     @Option(help: ArgumentHelp("With --from: a file that holds the archive's encryption key.", valueName: "file"))
     var keyFile: String?
     @Option(help: "With --from: use the archive of this backup, and no later base.") var id: String?
-    @Flag(help: "With --from: give up the writes that were not archived.") var acceptLoss = false
-    @Flag(help: "With --from: the old cluster is stopped, or out of its clients' reach.") var stopped = false
+    @Flag(help: "Give up the writes that the archive or the survivors lack.") var acceptLoss = false
+    @Flag(help: "The old cluster is stopped, or out of its clients' reach.") var stopped = false
     @Flag(help: "With --from: only read the target. The old cluster is not fenced, and the new one has no schedule.")
     var noFence = false
     @OptionGroup var moment: ArchiveMoment
@@ -35,10 +35,10 @@ struct ArchiveRecovery: ParsableArguments {
         var error: BackupCommand.Summary.Failure?
     }
 
-    func recover(into directory: String, json: Bool) throws {
+    func recover(at site: RecoverySite, json: Bool) throws {
         let target = try BackupLocation.target(self.from ?? "", keyFile: self.keyFile)
         let repository = try target.open()
-        var plan =
+        let plan =
             try self.moment.isGiven || self.id == nil
             ? self.moment.plan(of: [], id: self.id, for: nil, in: repository)
             : ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id))
@@ -50,6 +50,27 @@ struct ArchiveRecovery: ParsableArguments {
                     good: confirm with --accept-loss --stopped. To rehearse, or to look first, use `kintsugi backup open`.
                     """)
         }
+        let sources =
+            target.isDirectory
+            ? [target.location, target.location + "/backups"]
+            : getenv("AWS_CA_BUNDLE").map { [String(cString: $0)] } ?? []
+        var (receipt, hasAuthority) = try site.build(from: sources) { path in
+            (
+                try self.fill(path, by: plan, from: target, repository),
+                DataDirectory.seed(path: path)?.seed.authority.version ?? 0 > 0
+            )
+        }
+        receipt.dir = site.directory
+        self.report(receipt, hasAuthority: hasAuthority, json: json)
+        if let failure = receipt.error { note("kintsugi: \(failure.message)") }
+        try site.start(" --node \(receipt.node)", json: json)
+        if receipt.error != nil { throw ExitCode(1) }
+    }
+
+    private func fill(_ directory: String, by plan: ReplayPlan, from target: BackupTarget, _ repository: Repository)
+        throws -> Receipt
+    {
+        var plan = plan
         try Salvage.requireEmpty(directory)
         let fence = try self.noFence ? nil : self.fence(for: &plan, in: repository)
         let purpose = PastCluster.Purpose.recovery(target, history: fence?.next.recoveries)
@@ -76,10 +97,7 @@ struct ArchiveRecovery: ParsableArguments {
         if plan.spaces.contains(where: { $0.kind == .postgres }) {
             note("Unlogged tables of PostgreSQL come back empty.")
         }
-        self.report(receipt, json: json)
-        guard let failure = receipt.error else { return }
-        note("kintsugi: \(failure.message)")
-        throw ExitCode(1)
+        return receipt
     }
 
     /// A plan for the archive's end then has all that was stored before the fence.
@@ -162,7 +180,7 @@ struct ArchiveRecovery: ParsableArguments {
         }
     }
 
-    private func report(_ receipt: Receipt, json: Bool) {
+    private func report(_ receipt: Receipt, hasAuthority: Bool, json: Bool) {
         for warning in receipt.warnings { note("Warning: \(warning).") }
         guard !json else { return print(encoded(receipt)) }
         print("A new cluster of one node is in \(receipt.dir), with its users and S3 keys. Each space ends at:")
@@ -172,7 +190,7 @@ struct ArchiveRecovery: ParsableArguments {
             print("The archive has no copy of: \(receipt.missing.joined(separator: ", ")).")
             print("The new cluster lacks these spaces. Restore them from a backup, if you have one.")
         }
-        if DataDirectory.seed(path: receipt.dir)?.seed.authority.version ?? 0 > 0 {
+        if hasAuthority {
             print("It requires TLS, with the old cluster's certificate authority.")
         }
         let fate =
@@ -180,6 +198,5 @@ struct ArchiveRecovery: ParsableArguments {
             ? "The old cluster is not fenced, and the new one has no backup schedule."
             : "If the old cluster reaches the target again, it turns its clients away."
         print("Later writes are missing. \(fate)")
-        print("Start it: kintsugi serve --dir \(receipt.dir) --node \(receipt.node)")
     }
 }

@@ -4,6 +4,8 @@ import ArgumentParser
 import Backup
 import BackupFormat
 import ByteText
+import Glibc
+import Platform
 import Terminal
 
 struct BackupCommand: ParsableCommand {
@@ -46,6 +48,7 @@ struct BackupCommand: ParsableCommand {
             job.cancellation = { Interruption.hasCome ? "interrupted" : nil }
             let status = try cluster.ask(.backup(.status), for: BackupStatus.self)
             if status.schedule?.target == destination.location { job.expected = status.last_written }
+            if destination.isDirectory { self.prepare(destination.location, for: status.schedule) }
             Interruption.deferFirst()
             let manifest = try withBackupProgress { try job.run(progress: $0) }
             // A backup of some spaces must not silence the alert for an old backup.
@@ -59,6 +62,18 @@ struct BackupCommand: ParsableCommand {
             guard let shortfall = manifest.shortfall else { return }
             note("kintsugi: \(shortfall.escapedForTerminal()).")
             throw ExitCode(1)
+        }
+
+        /// Root writes as the user whose backups are in a target. So it begins one that is meant for the nodes as their user.
+        private func prepare(_ path: String, for schedule: BackupStatus.Schedule?) {
+            guard let owner = Owner(of: path + "/", "/" + path.fields("/").dropLast().joined(separator: "/") + "/"),
+                schedule?.target.fields("/") == path.fields("/")
+                    || owner.user == self.target.nodeDirectory.flatMap({ Owner(of: $0 + "/") })?.user
+            else { return }
+            try? owner.onThisThread {
+                for folder in [path, "\(path)/\(Folder.backups.rawValue)"] { try Files.makeDirectory(folder) }
+                try Files.syncDirectory(path + "/..")
+            }
         }
 
         private static func record(_ manifest: Manifest, in destination: BackupTarget, _ cluster: ClusterClient) {

@@ -113,8 +113,8 @@ struct BackupRate: ParsableArguments {
 }
 
 extension Target {
-    /// For a command that needs no cluster. Nil unless one is named, and answers.
-    var ownHistory: HistoryName? { self.dir == nil && self.connect == nil ? nil : try? self.backupClient().history() }
+    /// For a command that needs no cluster. Nil unless there is one, and it answers.
+    var ownHistory: HistoryName? { try? self.backupClient().history() }
 
     /// Fails at once, in the usual words, if no node answers or the login is refused.
     func backupClient() throws -> ClusterClient {

@@ -39,7 +39,7 @@ extension BackupCommand {
             let started = secondsSince1970()
             let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
             let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
-            let own = self.id == nil ? self.target.ownHistory : nil
+            let own = self.id == nil && self.forSchedule == nil ? self.target.ownHistory : nil
             let wanted = self.forSchedule ?? archives.first { $0.name == own }.map { "\($0.name)" }
             guard let archive = archives.first(where: { [nil, "\($0.name)", $0.name.series].contains(wanted) }) else {
                 throw ReplayPlan.noArchive
@@ -64,7 +64,7 @@ extension BackupCommand {
         /// Only a failure, or a test of all that the schedule stores, counts. The verdict on the backups does not depend on the
         /// cluster.
         private func record(_ failures: [String], of source: BackupTarget, since started: UInt32) {
-            guard self.target.dir != nil || self.target.connect != nil, self.id == nil else { return }
+            guard self.forSchedule == nil, self.target.hasCluster, self.id == nil else { return }
             var attempt = BackupStatus.Attempt(node: nil, target: source.location, started: started)
             attempt.ended = secondsSince1970()
             attempt.error = failures.first.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }

@@ -1,8 +1,10 @@
 import Accounts
 import ArgumentParser
 import Catalog
+import Client
 import Formats
 import Journal
+import LocalCluster
 import Node
 import Replication
 import StockPostgres
@@ -14,20 +16,25 @@ struct RecoverCommand: ParsableCommand {
         abstract:
             "Create a new cluster from the surviving disks or from a continuous archive, after a majority is lost.",
         discussion: """
-            Stop the nodes that are left, and name their data directories, or lost-... folders in them:
+            As root on a surviving host, this replaces its node, and ends with the service running:
+              kintsugi recover --accept-loss --stopped
+            With --dir it only fills that directory, from stopped nodes' directories or lost-... folders in them:
               kintsugi recover --dir /var/lib/new --survivors /var/lib/kintsugi
-              kintsugi serve --dir /var/lib/new
 
             The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
             key: no node of the old one can rejoin. Users, S3 keys and the certificate authority stay. Writes that only the lost nodes had are missing, \
             and the command names each space or shard that no survivor has.
             If no disk is left, use the archive. This fences the old cluster for good; rehearse with `backup open`:
-              kintsugi recover --dir /var/lib/new --from /backups \\
+              kintsugi recover --from /backups --host 10.1.0.1 \\
                 --key-file backup.key --accept-loss --stopped
             """)
 
-    @Option(help: ArgumentHelp("An empty directory for the new cluster's node.", valueName: "path"))
-    var dir: String
+    @Option(
+        help: ArgumentHelp(
+            "An empty directory for the new cluster's node. Default: replace this host's node.", valueName: "path"))
+    var dir: String?
+    @Option(help: ArgumentHelp("Without --dir: this host's address, if it is new.", valueName: "address"))
+    var host: String?
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp("Data directories of the surviving nodes, all stopped.", valueName: "path"))
@@ -37,7 +44,10 @@ struct RecoverCommand: ParsableCommand {
     @Flag(help: "Print one JSON object.") var json = false
 
     func validate() throws {
-        guard self.survivors.isEmpty == (self.archive.from != nil) else {
+        if let host, self.dir != nil || PeerList.address(host) == nil {
+            throw ValidationError("--host takes HOST or HOST:PORT, and does not go with --dir.")
+        }
+        guard self.survivors.isEmpty == (self.archive.from != nil) || self.survivors.isEmpty && self.dir == nil else {
             throw ValidationError("Give either --survivors or --from.")
         }
         guard self.archive.from != nil || !self.archive.moment.isGiven && !self.archive.noFence else {
@@ -46,21 +56,18 @@ struct RecoverCommand: ParsableCommand {
     }
 
     func run() throws {
+        let site =
+            try self.dir.map(RecoverySite.path) ?? .host(HostRecovery(host: self.host.flatMap(PeerList.address)))
         do {
-            if self.archive.from != nil { return try self.archive.recover(into: self.dir, json: self.json) }
-            let found = try self.survivors.map { try Survivor(at: $0) }
-            guard Set(found.map(\.identity.cluster)).count == 1 else {
-                throw CommandFailure.usage("The directories are of different clusters, or none is named.")
+            if self.dir == nil, HostRecovery.isInterrupted(in: site.directory) {
+                note("Finishing the recovery that was interrupted.")
+                try site.start("", json: self.json)
+                if self.json { print(encoded(["dir": site.directory])) }
+            } else if self.archive.from != nil {
+                try self.archive.recover(at: site, json: self.json)
+            } else {
+                try self.salvage(at: site)
             }
-            let best = found.max { $0.end(of: .default) < $1.end(of: .default) }!
-            var findings = Findings()
-            try Salvage.make(
-                at: self.dir, gather: { try Salvage.gather(from: best, beside: found, into: self.dir) },
-                complete: { findings = try Self.complete(&$0, of: best, beside: found) })
-            // Applications find it where they had it. What was put aside within a directory left its settings there.
-            let settings = [best.path, best.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:]
-            KeptSettings.write(settings, to: self.dir)
-            self.report(best, findings, address: settings[.redisListen])
         } catch let refused as DirectoryRefused {
             throw CommandFailure(code: 73, message: refused.description)
         } catch let code as ExitCode {
@@ -70,8 +77,44 @@ struct RecoverCommand: ParsableCommand {
         } catch {
             throw CommandFailure(
                 code: self.archive.from == nil ? 73 : 1,
-                message: "The new cluster cannot be made in \(self.dir): \(error).")
+                message: "The new cluster cannot be made in \(site.directory): \(error).")
         }
+    }
+
+    private func salvage(at site: RecoverySite) throws {
+        guard self.dir != nil || self.archive.acceptLoss && self.archive.stopped else {
+            throw CommandFailure.usage(
+                "Nothing was changed. A recovery gives up the writes that only the other nodes have. Make sure that those stay stopped, and confirm with --accept-loss --stopped."
+            )
+        }
+        let own =
+            self.dir == nil && (self.survivors.isEmpty || LocalCluster.isNodeDirectory(site.directory))
+            ? [site.directory] : []
+        let paths = own + self.survivors.filter { !own.contains($0) }
+        let (best, node, findings) = try site.build(from: paths) { path in
+            let found = try paths.map { try Survivor(at: $0) }
+            guard Set(found.map(\.identity.cluster)).count == 1 else {
+                throw CommandFailure.usage("The directories are of different clusters, or none is named.")
+            }
+            guard self.dir != nil || found.contains(where: { $0.end(of: .system).1 > 0 }) else {
+                throw CommandFailure(
+                    code: 73, message: "This host has none of the cluster's data: use another, or --survivors.")
+            }
+            let best = found.max { $0.end(of: .default) < $1.end(of: .default) }!
+            // A host keeps its number.
+            let heir = own.isEmpty ? best : found[0]
+            var findings = Findings()
+            try Salvage.make(
+                at: path, gather: { try Salvage.gather(from: heir, beside: found, into: path) },
+                complete: { findings = try Self.complete(&$0, of: heir, beside: found) })
+            // Applications find it where they had it. What was put aside within a directory left its settings there.
+            KeptSettings.write(
+                [heir.path, heir.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:], to: path)
+            return (best, heir.identity.node, findings)
+        }
+        self.report(best, findings, node: node, in: site.directory, of: paths)
+        let address = KeptSettings.read(site.directory)[.redisListen]
+        try site.start(address.map { ", which serves at \($0) as before" } ?? "", json: self.json)
     }
 
     private struct Findings {
@@ -114,9 +157,10 @@ struct RecoverCommand: ParsableCommand {
     }
 
     /// The receipt: up to where the data are whole, and what nobody can know.
-    private func report(_ survivor: Survivor, _ findings: Findings, address: String?) {
+    private func report(
+        _ survivor: Survivor, _ findings: Findings, node: NodeID, in directory: String, of paths: [String]
+    ) {
         for warning in findings.warnings { note("Warning: \(warning)") }
-        let node = survivor.identity.node
         let (term, index) = survivor.end(of: .default)
         let group = survivor.groups.first { $0.group == .default }
         let time = timestamp(group?.readable.last?.time ?? group?.snapshot?.time ?? WallTime(nanoseconds: 0))
@@ -124,13 +168,13 @@ struct RecoverCommand: ParsableCommand {
         if self.json {
             print(
                 """
-                {"node":\(node),"dir":\(Self.quoted(self.dir)),"from":\(Self.quoted(survivor.path)),\
+                {"node":\(node),"dir":\(Self.quoted(directory)),"from":\(Self.quoted(survivor.path)),\
                 "missing":[\(findings.missing.map(Self.quoted).joined(separator: ","))],\
                 "groups":[{"group":"default","term":\(term),"index":\(index),"time":"\(time)","unreadable":\(missing)}]}
                 """)
             return
         }
-        print("A new cluster of one node is in \(self.dir), made of \(self.survivors.joined(separator: ", ")).")
+        print("A new cluster of one node is in \(directory), made of \(paths.joined(separator: ", ")).")
         let extent = group == nil ? "is empty, as no survivor has a copy" : "up to entry \(index), of \(time)"
         print("Each space is as its most recent copy had it; `default` \(extent).")
         if missing > 0 {
@@ -143,8 +187,6 @@ struct RecoverCommand: ParsableCommand {
             print("If a cache lacks only some shards, `kintsugi space export --partial` saves the others.")
         }
         print("Objects whose contents none of these disks had are lost: `kintsugi files check` lists them.")
-        let place = address.map { ", which serves at \($0) as before" } ?? ""
-        print("Start it: kintsugi serve --dir \(self.dir)\(place)")
     }
 
     private static func quoted(_ text: String) -> String {

@@ -47,7 +47,8 @@ struct AuthorityCommand: ParsableCommand {
         private func current() throws -> AuthorityInfo {
             var view = try self.target.view()
             do { return try decoded(AuthorityInfo.self, view.askOne(.authority(.show)).text) } catch {
-                guard self.target.dir != nil, let text = view.access.tls.flatMap({ LocalCluster.read($0.authority) }),
+                guard self.target.connect == nil,
+                    let text = view.access.tls.flatMap({ LocalCluster.read($0.authority) }),
                     let info = AuthorityInfo(Certificate.all(inPEM: text))
                 else { throw error }
                 return info

@@ -8,6 +8,7 @@ import Terminal
 extension Checklist {
     private static let tryAgainCode: Int32 = 75
     private static let probeMilliseconds = 1000
+    private static let shareSeconds = 4
     private static let postgresPeerOffset = 700
     private static let peerListeners = ["files"]
 
@@ -22,7 +23,7 @@ extension Checklist {
                 verdict.level != .healthy
             else { throw failure }
             let text = "\(verdict.reason); nothing else can be checked meanwhile"
-            return [Finding(check: "health", level: .problem, text: text, command: "kintsugi status \(target.flags)")]
+            return [Finding(check: "health", level: .problem, text: text, command: target.command("status"))]
         }
     }
 
@@ -36,8 +37,17 @@ extension Checklist {
         let statuses = view.statuses()
         let ledger = view.ledger(by: statuses)
         let verdict = view.overview(of: statuses, ledger: ledger)?.verdict
-        let reports = view.reports()
-        let stranger = Access(tls: view.access.tls)
+        var reports = view.reports()
+        // The nodes look at the share every few seconds.
+        for _ in 0..<Self.shareSeconds
+        where backups.hasWrittenToDirectory
+            && reports.contains(where: { $0.host != nil && $0.host?.shares_backups != true })
+        {
+            sleep(1)
+            _ = view.statuses()
+            reports = view.reports()
+        }
+        let stranger = Access(tls: view.access.tls, local: view.access.local)
         let addresses = ClientAddresses(nodes: nodes, statuses: statuses)
         self.init(
             flags: target.flags, now: time(nil), isHealthy: verdict?.level == .healthy,
@@ -46,9 +56,9 @@ extension Checklist {
             withoutPassword: view.answering.filter { ClusterView.ask($0.address, .status, as: stranger)?.text != nil }
                 .map(\.id),
             // Only a node's own machine has to reach the ports between nodes.
-            ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.dir != nil) })
+            ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.connect == nil) })
         self.crashes = ledger?.filter { $0.cause == Incident.Cause.crashed.text } ?? []
-        guard let directory = target.dir else { return }
+        guard let directory = target.directory else { return }
         self.directory = KeptSettings.anchored(directory)
         let holders = Set(spaces.filter { $0.kind == "postgres" }.flatMap(\.nodes))
         self.ports += nodes.filter { holders.contains($0.id) && $0.state == "up" }.compactMap(Self.postgresPeerPort)

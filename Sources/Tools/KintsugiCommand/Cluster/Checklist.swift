@@ -65,7 +65,7 @@ struct Checklist {
             ("users", self.checkUsers),
             ("backups", self.checkBackups), ("verification", self.checkVerification), ("zones", self.checkZones),
             ("clocks", self.checkClocks), ("disks", self.checkDisks), ("ports", self.checkPorts),
-            ("crashes", self.checkCrashes),
+            ("memory", self.checkMemory), ("crashes", self.checkCrashes),
         ]
         return checks.flatMap { name, run -> [Finding] in
             var check = Check(name: name)
@@ -95,7 +95,7 @@ struct Checklist {
         }
     }
 
-    private func command(_ words: String) -> String { "kintsugi \(words) \(self.flags)" }
+    private func command(_ words: String) -> String { "kintsugi \(words) \(self.flags)".trimmed }
 
     private static func setting(_ line: String) -> String {
         "set `\(line)` in /etc/kintsugi/node.yaml, and run `systemctl restart kintsugi`, one node at a time"
@@ -194,6 +194,16 @@ struct Checklist {
         check.otherwise("at least \(size(least)) free on each node")
     }
 
+    /// A little more than a third may be rounding.
+    private func checkMemory(_ check: inout Check) {
+        let large = self.reports.filter { $0.resources.memory_limit_bytes > ($0.host?.memory_bytes ?? .max) / 100 * 35 }
+        guard let memory = large.compactMap(\.host?.memory_bytes).min() else { return }
+        check.add(
+            .advice, on: large.map(\.status.id),
+            "max-memory is above a third of the memory, which a rebuild may then exhaust",
+            fix: Self.setting("max-memory: \((memory / 3) >> 20)mb"))
+    }
+
     // MARK: Access
 
     private func checkTLS(_ check: inout Check) {
@@ -205,8 +215,8 @@ struct Checklist {
             fix: Self.setting("tls: required"))
         check.add(
             .problem, on: self.nodes { $0.lacks_certificate == true || $0.certificate?.is_due == true },
-            "the certificate is missing, or expires soon",
-            fix: "replace the file that `kintsugi config show --dir /var/lib/kintsugi` has as tls-certificate")
+            "the certificate is missing, has expired, or expires soon",
+            fix: "replace the file that `kintsugi config show` has as tls-certificate")
         let remote = self.nodes.filter { HostPort($0.peer)?.isLoopback == false }.map(\.id)
         check.add(
             .problem, on: self.nodes { ($0.peers ?? []).contains { $0.encrypted == false && remote.contains($0.id) } },
@@ -258,6 +268,14 @@ struct Checklist {
                     "open it in the firewall, as with: ufw allow from \(port.isForPeers ? "NODE" : "CLIENT") to any port \(port.address.port)"
             )
         }
+        for node in self.nodes {
+            let peers = self.reports.first { $0.status.id == node.id }?.status.peers ?? []
+            let unheard = peers.filter { $0.lacks_udp == true }.map { "\($0.id)" }.joined(separator: ", ")
+            guard !unheard.isEmpty, let port = HostPort(node.peer)?.port else { continue }
+            check.add(
+                .problem, on: [node.id], "no UDP arrives from node \(unheard), so a failover takes longer",
+                fix: "open it in the firewall, as with: ufw allow from NODE to any port \(port) proto udp")
+        }
         check.add(
             .advice, on: self.reports.filter { $0.console == nil }.map(\.status.id),
             "no console, probes or metrics, because the port is taken", fix: Self.setting("console.listen: HOST:PORT"))
@@ -286,6 +304,19 @@ struct Checklist {
         }
         if self.backups.isArchiveFailing(at: UInt64(clamping: self.now) * 1000) {
             check.add(.problem, "the continuous archive fails", fix: status)
+        }
+        if self.backups.hasWrittenToDirectory {
+            func nodes(_ isShared: Bool?) -> [Int] {
+                self.reports.filter { $0.host?.shares_backups == isShared }.map(\.status.id)
+            }
+            check.add(
+                .problem, on: nodes(false), "\(schedule.target) lacks the last backup, or is not writable",
+                fix:
+                    "mount one share there on every host, writable by the user kintsugi, and run `systemctl restart kintsugi`"
+            )
+            check.add(
+                .advice, on: nodes(nil), "\(schedule.target) is not checked: it hangs, or the node needs an upgrade",
+                fix: "on its machine: ls \(schedule.target.shellQuoted)/backups")
         }
         if let directory, schedule.target.fields("/").starts(with: directory.fields("/")) {
             check.add(
@@ -316,4 +347,8 @@ struct Checklist {
         }
         check.otherwise("the backups were verified at \(time)")
     }
+}
+
+extension BackupStatus {
+    var hasWrittenToDirectory: Bool { self.last_written != nil && self.schedule?.target.hasPrefix("/") == true }
 }

@@ -4,6 +4,8 @@ import ByteText
 import Client
 import Console
 import Glibc
+import Journal
+import Replication
 import Terminal
 
 struct StatusCommand: ParsableCommand {
@@ -11,12 +13,16 @@ struct StatusCommand: ParsableCommand {
         commandName: "status",
         abstract: "Show the cluster's health, nodes and leaders.",
         discussion: """
-            kintsugi status --dir /tmp/k
+            kintsugi status
+              kintsugi status --dir /tmp/k
               kintsugi status --connect 10.0.0.1:7001 --watch
             """)
 
     @Flag(help: "Refresh every second, until interrupted.") var watch = false
-    @Flag(help: "Exit with 1 if a space cannot be served: by any node, or by the node that --connect names.")
+    @Flag(
+        help:
+            "Exit with 1 if a space cannot be served: by any node, or by the node that --connect names. Also if this host's node does not answer."
+    )
     var check = false
     @OptionGroup var target: Target
 
@@ -69,14 +75,19 @@ struct StatusCommand: ParsableCommand {
                 let notes = Self.notesOnAccess(statuses, view) + (overview?.advice ?? [])
                 print((lines + notes).map { $0.escapedForTerminal() }.joined(separator: "\n"))
             }
-            if self.watch { sleep(1) } else if self.check { try Self.check(statuses, at: named, view) }
+            if self.watch { sleep(1) } else if self.check { try self.requireService(statuses, at: named, view) }
         } while self.watch
     }
 
-    private static func check(_ statuses: [NodeStatus], at address: HostPort?, _ view: ClusterView) throws {
+    private func requireService(_ statuses: [NodeStatus], at address: HostPort?, _ view: ClusterView) throws {
         let unserved = statuses.unserved
         guard unserved.isEmpty else {
             throw CommandFailure(code: 1, message: "No node can serve \(unserved.joined(separator: ", ")).")
+        }
+        if let own = self.target.nodeDirectory.flatMap(DataDirectory.node),
+            !view.answering.contains(where: { $0.id == own.rawValue })
+        {
+            throw CommandFailure(code: 1, message: "Node \(own), of this host, does not answer.")
         }
         let node = view.addresses.first { $0.address == address }?.id
         guard let own = statuses.first(where: { $0.id == node }), let spaces = own.unserved, !spaces.isEmpty else {

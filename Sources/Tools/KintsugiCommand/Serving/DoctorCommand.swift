@@ -10,10 +10,10 @@ struct DoctorCommand: ParsableCommand {
         commandName: "doctor",
         abstract: "Check that a cluster is fit for production, or diagnose a stopped node's data directory.",
         discussion: """
-            Changes nothing. With --dir or --connect it checks a running cluster: health, nodes, TLS, users, backups and \
-            their verification, zones, clocks, room on disk and ports. Each finding names the command that fixes it. \
+            Changes nothing. It checks a running cluster: health, nodes, TLS, users, backups and \
+            their verification, zones, clocks, room on disk, memory and ports. Each finding names the command that fixes it. \
             Exits 1 if there is a problem; advice alone does not fail it.
-              kintsugi doctor --dir /var/lib/kintsugi
+              kintsugi doctor
 
             With a directory as its argument it explains what that stopped node's next start will do. Exits 0 if the \
             directory is healthy or the next start repairs it, 1 if you need to act, and 73 if a start would refuse it or \
@@ -31,7 +31,7 @@ struct DoctorCommand: ParsableCommand {
     }
 
     func validate() throws {
-        guard (self.directory == nil) == (self.target.dir != nil || self.target.connect != nil) else {
+        guard self.directory == nil || self.target.dir == nil && self.target.connect == nil else {
             throw ValidationError(
                 "Give --dir DIR or --connect HOST:PORT for a running cluster, or else a stopped node's directory alone."
             )

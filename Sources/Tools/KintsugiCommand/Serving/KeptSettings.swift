@@ -43,6 +43,19 @@ enum KeptSettings {
         return [:]
     }
 
+    /// A certificate takes its key with it. If the cluster has an authority, the node goes on with TLS.
+    static func load(_ directory: String, without cleared: Set<Setting>) throws(CommandFailure) -> [Setting: String] {
+        var kept = try Self.load(directory)
+        if cleared.contains(.tlsCertificate), kept.removeValue(forKey: .tlsKey) != nil, Self.hasAuthority(directory) {
+            kept[.tls] = kept[.tls] ?? "required"
+        }
+        return kept.filter { !cleared.contains($0.key) && !$0.key.isCleared(by: $0.value) }
+    }
+
+    private static func hasAuthority(_ directory: String) -> Bool {
+        access(ClusterSeed.Authority.certificatePath(in: directory), F_OK) == 0
+    }
+
     private static func parse(_ path: String) throws(CommandFailure) -> [Setting: String] {
         var found: [Setting: String] = [:]
         for (number, line) in zip(1..., (LocalCluster.read(path) ?? "").lines) where !line.isEmpty {
@@ -91,10 +104,9 @@ enum KeptSettings {
     static func write(_ values: [Setting: String], to directory: String) {
         // Off is how a node without an authority begins: a certificate that is given later counts again.
         let isOff = values[.tls] == "off"
-        let hasAuthority = access(ClusterSeed.Authority.certificatePath(in: directory), F_OK) == 0
         let lines = Setting.allCases.compactMap { setting -> String? in
             guard let value = values[setting], !Self.never.contains(setting),
-                !isOff || !Self.ofTLS.contains(setting) || setting == .tls && hasAuthority
+                !isOff || !Self.ofTLS.contains(setting) || setting == .tls && Self.hasAuthority(directory)
             else { return nil }
             let isFile = Self.files.contains(setting) && value != "none"
             return "\(setting.rawValue) \(isFile ? Self.anchored(value) : value)\n"
@@ -108,5 +120,16 @@ enum KeptSettings {
         guard !path.utf8.starts(with: "/".utf8), let folder = getcwd(nil, 0) else { return path }
         defer { free(folder) }
         return "\(String(cString: folder))/\(path)"
+    }
+}
+
+extension Setting {
+    /// `none` brings back the default, whatever the node remembers. Some forms have it as a value of their own.
+    func isCleared(by value: String) -> Bool {
+        guard value == "none", ![.dir, .seed, .config].contains(self) else { return false }
+        switch self.form {
+        case .text, .name, .hosts, .domain: return true
+        default: return self.complaint(about: value) != nil
+        }
     }
 }

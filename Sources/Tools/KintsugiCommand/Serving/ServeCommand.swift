@@ -1,3 +1,4 @@
+import AdminAPI
 import ArgumentParser
 import ByteText
 import CKintsugi
@@ -11,6 +12,7 @@ import Journal
 import Listening
 import LocalCluster
 import Node
+import Platform
 import PointInTime
 import PostgresServer
 import RedisServer
@@ -18,6 +20,7 @@ import Replication
 import S3Server
 import StockPostgres
 import TLS
+import Telemetry
 import Terminal
 
 struct ServeCommand: AsyncParsableCommand {
@@ -56,12 +59,15 @@ struct ServeCommand: AsyncParsableCommand {
         var configuration = try Self.configuration(from: settings, pageCacheBytes: pageCacheBytes)
         configuration.allowsTraps = self.allowTraps
         if configuration.tls?.issuer != nil { settings.fill(from: [.tls: "required"], source: "the seed") }
-        configuration.onOpen = { [settings, open = configuration.onOpen, directory = configuration.directory] logger in
-            try await open?(logger)
-            KeptSettings.begin(with: settings, in: directory)
+        configuration.monitor?.host.memory_bytes = MemoryLimit.ofProcess
+        configuration.onOpen = { [settings, configuration] logger in
+            try await configuration.onOpen?(logger)
+            KeptSettings.begin(with: settings, in: configuration.directory)
+            RunRecord.keep(settings, of: configuration)
         }
         let record = Self.serviceRecord(configuration, settings)
         if let record, record.exists { configuration.foundingRefusal = Self.foundingRefusal(configuration, record) }
+        try Self.enter(configuration.directory)
         // The log comes and goes in such blocks. Else the allocator keeps what one stretch of it took, and a state that is as large
         // as that would take twice its size. Each costs some microseconds more: not worth it where there is plenty.
         if configuration.maxMemory <= 256 << 20 { kintsugi_return_blocks(64 << 10) }
@@ -98,6 +104,17 @@ struct ServeCommand: AsyncParsableCommand {
             }
         } catch let error as ServerError {
             throw CommandFailure(code: error.code, message: error.message)
+        }
+    }
+
+    /// Root becomes the directory's owner, unless the node in it has always been root's.
+    private static func enter(_ directory: String) throws {
+        guard !HostRecovery.isInterrupted(in: directory) else {
+            throw CommandFailure(
+                code: 73, message: "A recovery of \(directory) was interrupted: run `kintsugi recover` again.")
+        }
+        if let owner = Owner(of: directory + "/node.identity.a", directory + "/"), owner.reaches(directory) {
+            try owner.become()
         }
     }
 
@@ -155,7 +172,7 @@ struct ServeCommand: AsyncParsableCommand {
         // It is for `kintsugi setup`, and stays out of the data directory.
         seed?.password = nil
         var password: String?
-        if let path = settings.text(.passwordFile), path != "none" {
+        if let path = settings.text(.passwordFile) {
             guard let text = LocalCluster.read(path) else {
                 throw .configuration("The password file \(path) cannot be read: \(String(cString: strerror(errno))).")
             }
@@ -202,7 +219,7 @@ struct ServeCommand: AsyncParsableCommand {
                 // Always the same port, for whoever has a firewall to open.
                 chunks: settings.text(.filesListen).flatMap(HostPort.init).map { ($0.host, $0.port) }
                     ?? (peer.host, LocalNode.contentsPort(beside: peer.port)),
-                domain: settings.text(.s3Domain).flatMap { $0 == "none" ? nil : $0 },
+                domain: settings.text(.s3Domain),
                 memory: settings.bytes(.filesMemory), hasEncryptedVolume: settings.text(.encryptedVolume) == "on"),
         ]
         var configuration = ServerConfiguration(

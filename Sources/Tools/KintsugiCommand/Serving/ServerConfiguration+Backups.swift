@@ -20,7 +20,7 @@ extension ServerConfiguration {
             BackupScheduler(monitor: monitor, logger: logger) { authority in
                 var view = ClusterView(ofNodeIn: directory, listeningAt: redis)
                 let tls = hasTLS ? try Self.trust(directory, authority, usually: view.access.tls) : nil
-                view.access = Access(password: password, tls: tls)
+                view.access = Access(password: password, tls: tls, local: view.access.local)
                 return view
             } verify: {
                 ArchiveTest.runInChild(secrets: $0, cluster: $1, isCancelled: $2)

@@ -117,7 +117,9 @@ struct SettingFlags: ParsableArguments {
     func settings() throws(CommandFailure) -> Settings {
         var settings = try Settings(flags: self.given, environment: ProcessInfo.processInfo.environment)
         if let directory = settings.text(.dir) {
-            settings.fill(from: try KeptSettings.load(directory), source: LocalNode.settingsPath(in: directory))
+            settings.fill(
+                from: try KeptSettings.load(directory, without: settings.cleared),
+                source: LocalNode.settingsPath(in: directory))
             // A first start that was cut short has kept no settings, and yet the directory is a node's.
             if let node = DataDirectory.node(at: directory) {
                 settings.fill(from: [.node: "\(node)"], source: directory)

@@ -4,16 +4,17 @@ import Terminal
 
 /// Settings as they were found: by flag, else in the environment, else in the file, else the default.
 struct Settings {
-    struct Found: Equatable {
+    struct Found: Codable, Equatable {
         var value: String
         /// `flag`, `environment`, the file's path, or `default`.
         var source: String
     }
 
     static let flag = "flag"
-    private static let fallback = "default"
+    static let fallback = "default"
 
     private var found: [Setting: Found] = [:]
+    private(set) var cleared: Set<Setting> = []
 
     /// - Throws: `CommandFailure` 78, which names key and source, for keys nobody knows and values that do not read.
     init(flags: [Setting: String], environment: [String: String]) throws(CommandFailure) {
@@ -40,10 +41,13 @@ struct Settings {
             if let (source, values) = sources.first(where: { $0.values[setting] != nil }),
                 let value = values[setting].map(setting.normalized)
             {
-                if let complaint = setting.complaint(about: value) {
+                if setting.isCleared(by: value) {
+                    self.cleared.insert(setting)
+                } else if let complaint = setting.complaint(about: value) {
                     throw .configuration("\(setting.rawValue) from \(source) \(complaint): '\(value)'.")
+                } else {
+                    self.found[setting] = Found(value: value, source: source)
                 }
-                self.found[setting] = Found(value: value, source: source)
             }
             if self.found[setting] == nil, let value = setting.fallback {
                 self.found[setting] = Found(value: value, source: Self.fallback)

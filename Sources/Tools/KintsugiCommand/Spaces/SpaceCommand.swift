@@ -105,7 +105,7 @@ struct SpaceCommand: ParsableCommand {
                 if space.critical_zones != nil { print(space.survival) }
                 if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
                 if isatty(1) != 0 {
-                    note("For applications: kintsugi connect \(space.name) --user NAME \(self.target.flags)")
+                    note("For applications: " + self.target.command("connect \(space.name) --user NAME"))
                 }
             }
         }
@@ -113,10 +113,10 @@ struct SpaceCommand: ParsableCommand {
         /// A shell command that connects to the space. Nil if the node does not report the port.
         private func client(of space: SpaceInfo, at asked: HostPort, _ access: Access) -> String? {
             guard space.kind != "files" else {
-                return "eval \"$(kintsugi files env \(self.target.flags))\" && aws s3 ls s3://\(space.name)"
+                return "eval \"$(\(self.target.command("files env")))\" && aws s3 ls s3://\(space.name)"
             }
             // On a server the command has dialled 127.0.0.1, which is of no use elsewhere.
-            let node = self.target.dir == nil ? asked : ClientAddresses.advertised(by: asked, as: access)
+            let node = self.target.connect != nil ? asked : ClientAddresses.advertised(by: asked, as: access)
             if let number = space.number {
                 let trust = access.tls.map { " --tls --cacert \($0.authority.shellQuoted)" } ?? ""
                 let login = access.password == nil ? "" : " --askpass"
