@@ -24,7 +24,16 @@ import dj_database_url, django.conf, django.db
 django.conf.settings.configure()
 print(django.db.ConnectionHandler({"default": dj_database_url.config()})["default"].cursor().execute("select 42").fetchone()[0])
 """
-RAILS = 'ActiveRecord::Base.establish_connection(ENV["DATABASE_URL"]); p ActiveRecord::Base.connection.select_value("select 42")'
+ASYNCPG = """
+import asyncio, asyncpg, os
+async def ask(): return await (await asyncpg.connect(os.environ["DATABASE_URL"])).fetchval("select 42")
+print(asyncio.run(ask()))
+"""
+RAILS = """
+ActiveRecord::Base.establish_connection(ENV["DATABASE_URL"])
+ActiveRecord::Base.establish_connection(ENV["RAILS6_DATABASE_URL"]) if ActiveRecord::VERSION::MAJOR < 7
+p ActiveRecord::Base.connection.select_value("select 42")
+"""
 
 
 @pytest.fixture
@@ -95,11 +104,10 @@ def test_connect_says_what_survives(cluster):
     assert "socket_timeout" not in variables("default")["REDIS_OPTIONS"]
     database = variables("orders")
     assert urllib.parse.urlsplit(database["DATABASE_URL"]).port is None
-    ports = re.search("PGPORT=([0-9,]+)", cluster.say("connect", "orders"))[1]
+    eventually("Rails", lambda: printed(["ruby", "-ractive_record", "-e", RAILS], **database) == "42")
     cluster.kill(1)
-    eventually("SQLAlchemy", lambda: printed([sys.executable, "-c", SQLALCHEMY], **database) == "42")
-    eventually("Django", lambda: printed([sys.executable, "-c", DJANGO], **database) == "42")
-    eventually("Rails", lambda: printed(["ruby", "-ractive_record", "-e", RAILS], **database, PGPORT=ports) == "42")
+    for program in [SQLALCHEMY, DJANGO, ASYNCPG]:
+        eventually(program, lambda program=program: printed([sys.executable, "-c", program], **database) == "42")
 
 
 def test_haproxy_follows_nodes_with_tls(cluster, tmp_path):

@@ -85,14 +85,17 @@ struct ConnectionStrings {
         guard self.floating == nil, nodes.count > 1 else {
             return self.add("DATABASE_URL", oneOf: nodes) { "\(start)\($0.text)/\(name)?\(query)" }
         }
-        // A URL has one host and one port. SQLAlchemy takes lists only from the query, and Rails 6 only as an encoded host.
+        // A URL has at most one host before its path, and Ruby takes no login there without a host.
+        let login = self.password.map { "user=\(Self.urlEncoded(self.user))&password=\($0)&" } ?? ""
         let hosts = nodes.map(\.host).joined(separator: ",")
         let ports = nodes.map { "\($0.port)" }.joined(separator: ",")
-        let port = nodes.allSatisfy { $0.port == nodes[0].port } ? ":\(nodes[0].port)" : ""
         self.add(
-            "DATABASE_URL", "\(start)\(Self.urlEncoded(hosts))\(port)/\(name)?host=\(hosts)&port=\(ports)&\(query)",
-            "This survives a node's failure: libpq tries the next. Reconnect after an error."
-                + (port.isEmpty ? " Rails 6 also needs PGPORT=\(ports)." : ""))
+            "DATABASE_URL", "postgresql:///\(name)?\(login)host=\(hosts)&port=\(ports)&\(query)",
+            "This survives a node's failure: libpq tries the next. Reconnect after an error.")
+        let alike = nodes.filter { $0.port == nodes[0].port }.map(\.host).joined(separator: ",")
+        self.add(
+            "RAILS6_DATABASE_URL", "\(start)\(Self.urlEncoded(alike)):\(nodes[0].port)/\(name)?\(query)",
+            "Rails 6 ignores hosts in the query. This has the nodes that use port \(nodes[0].port).")
     }
 
     mutating func addBucket(_ name: String, at nodes: [HostPort], key: FilesEnvironment) {
