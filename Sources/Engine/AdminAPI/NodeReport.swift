@@ -20,6 +20,9 @@ package struct NodeReport: Codable, Equatable, Sendable {
         package var memory_bytes: Int?
         /// Whether the schedule's directory has its last backup here, and is writable. Missing while that is not known.
         package var shares_backups: Bool?
+        /// Whether it has the floating address, and whether the service runs that would take it. Missing without one.
+        package var holds_address: Bool?
+        package var awaits_address: Bool?
 
         package init() {}
     }

@@ -85,6 +85,10 @@ package final class NodeMonitor: Sendable {
         set { self.published.withLock { $0.host = newValue } }
     }
 
+    package func noteAddress(isHeld: Bool, isAwaited: Bool) {
+        self.published.withLock { ($0.host.holds_address, $0.host.awaits_address) = (isHeld, isAwaited) }
+    }
+
     package var relay: Relay? {
         get { self.published.withLock { $0.relay } }
         set { self.published.withLock { $0.relay = newValue } }

@@ -65,7 +65,7 @@ struct Checklist {
             ("users", self.checkUsers),
             ("backups", self.checkBackups), ("verification", self.checkVerification), ("zones", self.checkZones),
             ("clocks", self.checkClocks), ("disks", self.checkDisks), ("ports", self.checkPorts),
-            ("memory", self.checkMemory), ("crashes", self.checkCrashes),
+            ("address", self.checkAddress), ("memory", self.checkMemory), ("crashes", self.checkCrashes),
         ]
         return checks.flatMap { name, run -> [Finding] in
             var check = Check(name: name)
@@ -106,6 +106,27 @@ struct Checklist {
     }
 
     // MARK: Nodes
+
+    private func checkAddress(_ check: inout Check) {
+        guard let address = self.reports.compactMap(\.status.floating_address).first else { return }
+        let holders = self.reports.filter { $0.host?.holds_address == true }.map(\.status.id)
+        let idle = self.reports.filter { $0.host?.awaits_address != true }.map(\.status.id)
+        check.add(
+            .problem, on: self.nodes { $0.floating_address != address }, "the floating address is not \(address)",
+            fix: Self.setting("floating-address: \(address)"))
+        check.add(
+            self.reports.count - idle.count < 2 ? .problem : .advice, on: idle, "cannot take over \(address)",
+            fix: "if the host is in that subnet, run there: kintsugi setup --seed /etc/kintsugi/cluster.seed")
+        guard let holder = holders.first else {
+            return check.add(
+                .problem, "no node of this cluster holds \(address)",
+                fix: "see `journalctl --unit kintsugi-address`, and stop that service on the hosts of any old cluster")
+        }
+        check.add(
+            .problem, on: holders.count > 1 ? holders : [], "each holds \(address)",
+            fix: "let VRRP (IP protocol 112, multicast) pass between the hosts")
+        check.otherwise("node \(holder) holds \(address)")
+    }
 
     private func checkCrashes(_ check: inout Check) {
         guard let last = self.crashes.last else { return }

@@ -83,11 +83,9 @@ extension Settings {
     fileprivate func file(_ setting: Setting) -> String? { self.text(setting).flatMap { $0 == "none" ? nil : $0 } }
 }
 
-private enum MachineAddresses {
-    private static let maxCount = 64
-
+enum MachineAddresses {
     /// The machine's name, and the addresses of its interfaces but for those that need a scope.
-    static func all() -> [String] {
+    static func all(atMost count: Int = 64) -> [String] {
         var found = Self.text { gethostname($0, Int(NI_MAXHOST) - 1) }.map { [$0.lowercased()] } ?? []
         var list: UnsafeMutablePointer<ifaddrs>?
         guard getifaddrs(&list) == 0, let first = list else { return found }
@@ -102,7 +100,7 @@ private enum MachineAddresses {
             else { continue }
             found.append(host)
         }
-        return Array(found.prefix(Self.maxCount))
+        return Array(found.prefix(count))
     }
 
     /// - Parameter fill: returns 0 if it has.
