@@ -4,6 +4,7 @@ import ctypes
 import ipaddress
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -198,6 +199,24 @@ def test_it_follows_nodes_that_come_and_go(ssh):
     eventually("the move", lambda: site.holders() == [site.answering()] == FOUNDERS[:1])
     succeed(ssh, FOUNDERS[0], "systemctl stop kintsugi-address")
     assert "no node answers at the floating" in ssh(FOUNDERS[0], f"kintsugi connect default {DIR}").stderr
+
+
+@pytest.mark.long
+def test_mistakes_are_found(ssh):
+    def diagnose(pattern):
+        eventually(pattern, lambda: re.search(pattern, ssh(FOUNDERS[0], "kintsugi doctor").stdout))
+
+    taken = f"{INSTALL}; kintsugi init --peers {NEWCOMER} --address 10.0.0.9 --out seed; kintsugi setup --seed seed"
+    assert "10.0.0.9 is in use" in ssh(NEWCOMER, taken).stderr
+    site = Site(ssh, "10.0.0.100", FOUNDERS)
+    diagnose(r"ok +address +node \d holds 10.0.0.100")
+    succeed(ssh, FOUNDERS[0], wall("ip protocol 112", "ip protocol 112")[0])
+    diagnose(r"PROBLEM +address +nodes 1, \d: each holds")
+    for host in FOUNDERS:
+        succeed(ssh, host, "kill -KILL $(cat /run/kintsugi-address/{vrrp,keepalived}.pid)")
+    diagnose(r"PROBLEM +address +nodes 1, 2, 3: cannot take over.*\n.*\nPROBLEM +address +no node")
+    succeed(ssh, FOUNDERS[1], "sed -i s/eth0/gone0/ /etc/kintsugi/keepalived.conf; kintsugi setup --seed seed")
+    assert site.settle() == FOUNDERS[1]
 
 
 @pytest.mark.long

@@ -201,13 +201,13 @@ struct SetupCommand: ParsableCommand {
             """ + (seed.authority.version > 0 ? secure : "") + names
     }
 
-    /// Nil if this machine is to hold no floating address. `isNew`: no existing file has that address.
+    /// Nil if this machine is to hold no floating address. `isNew`: no existing file has it and its interface.
     private func keepalivedConfiguration(of node: ClusterSeed.Node, in directory: String, by seed: ClusterSeed)
         throws(CommandFailure) -> (text: String, isNew: Bool)?
     {
         let path = directory + "/node.yaml"
-        let chosen = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.floatingAddress]
-        guard let text = chosen ?? seed.floatingAddress, text != "none" else { return nil }
+        let settings = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)
+        guard let text = settings[.floatingAddress] ?? seed.floatingAddress, text != "none" else { return nil }
         guard let address = FloatingAddress(text), !seed.nodes.contains(where: { FloatingAddress($0.host) == address })
         else { throw .configuration("floating-address '\(text)' is not \(FloatingAddress.form).") }
         guard let interface = address.interface else {
@@ -221,9 +221,19 @@ struct SetupCommand: ParsableCommand {
                 "The floating address needs keepalived. Run `apt install keepalived`, and then this again.")
         }
         let existing = LocalCluster.read(directory + "/keepalived.conf")?.lines.map(\.trimmed) ?? []
-        return (
-            address.keepalivedConfiguration(on: interface, node: node.node.rawValue), !existing.contains(address.text)
-        )
+        let isNew = !existing.contains(address.text) || !existing.contains("interface \(interface)")
+        let port = settings[.redisListen].flatMap { HostPort($0) }?.port ?? 7001
+        guard !isNew || self.into != nil || !Self.refusesClients(at: address.text, port: port) else {
+            throw .configuration("\(text) is in use, by a machine that is no node. Choose another floating address.")
+        }
+        return (address.keepalivedConfiguration(on: interface, node: node.node.rawValue), isNew)
+    }
+
+    private static func refusesClients(at host: String, port: Int) -> Bool {
+        do { _ = try ClientSocket(host: host, port: port, timeoutMilliseconds: 300) } catch {
+            return error.code == ClientError.refused
+        }
+        return false
     }
 
     private static func install(_ text: String, at path: String, for owner: passwd?, replaces: Bool = false)
