@@ -84,12 +84,12 @@ def test_the_three_runbooks(ssh, shop):
     shop.write(2)
     shop.photo("-X DELETE")
     follow(ssh, section("backup", "I deleted something").replace("--id ID", f"--id {before}"))
-    ask(ssh, FIRST, "user grant shop --space orders-old --can read")
     assert (shop.read(), shop.sql("select n from t", "orders-old")) == ([1, 2, 1], "1")
 
     shop.write(3)
     ask(ssh, FIRST, "key rotate")
     assert "has a majority" in ssh(FIRST, RECOVER).stderr
+    assert "Node 2 still runs" in ssh(FIRST, f"KINTSUGI_PASSWORD_FILE=shop.password {RECOVER}").stderr
     stop(ssh, SECOND, THIRD)
     eventually("the outage", lambda: ssh(FIRST, "kintsugi status").stdout.startswith("Unavailable"))
     assert ssh(FIRST, "kintsugi recover").returncode == 64
@@ -129,6 +129,9 @@ def test_a_recovery_that_fails_or_is_interrupted_is_repeated(ssh, shop):
     succeed(ssh, THIRD, RECOVER)
     assert shop.read() == [1, 1, 1]
     succeed(ssh, THIRD, "kintsugi journal verify /var/lib/kintsugi/lost-before-*")
+    stop(ssh, THIRD)
+    assert "different histories" in ssh(THIRD, f"{RECOVER} --survivors /var/lib/kintsugi/lost-before-*").stderr
+    assert "Another" in ssh(THIRD, f"flock /run/kintsugi-recover.lock {RECOVER}").stderr
 
 
 def test_a_fresh_host_recovers_from_the_archive(ssh, shop):

@@ -31,6 +31,6 @@ struct ShareWatch {
         let repository = Repository(DirectoryStore(target.location), seal: Seal(key: target.key))
         let series = HistoryName(ofCluster: snapshot.report.cluster, status).series
         return (try? repository.confirmPresence(of: last, in: series)) != nil
-            && access("\(target.location)/\(Folder.backups.rawValue)", W_OK) == 0
+            && [Folder.backups, .packs].allSatisfy { access("\(target.location)/\($0.rawValue)", W_OK) == 0 }
     }
 }

@@ -60,8 +60,14 @@ struct HostRecovery {
     ///
     /// - Parameter fill: makes the new node in the directory that it is given, of the `sources`.
     func build<Value>(from sources: [String], _ fill: (String) throws -> Value) throws -> Value {
-        let address = try self.address()
-        try self.requireLostCluster()
+        let nodes =
+            DataDirectory.seed(path: self.directory).map { DataDirectory.present($0.seed, path: self.directory).nodes }
+            ?? []
+        let own = nodes.first { $0.node == DataDirectory.node(at: self.directory) }
+        guard let address = self.host ?? own.flatMap({ HostPort("\($0.host):\($0.port)") }) else {
+            throw CommandFailure.usage("This host has no node's data. Give its address with --host ADDRESS.")
+        }
+        try Self.requireLoss(of: nodes.filter { $0 != own })
         if let source = try self.owner.firstUnreadable(of: sources) {
             throw CommandFailure(
                 code: 73,
@@ -93,30 +99,22 @@ struct HostRecovery {
         }
     }
 
-    private func address() throws -> HostPort {
-        let seed = DataDirectory.seed(path: self.directory).map { DataDirectory.present($0.seed, path: self.directory) }
-        let own = seed?.nodes.first { $0.node == DataDirectory.node(at: self.directory) }
-        guard let address = self.host ?? own.flatMap({ HostPort("\($0.host):\($0.port)") }) else {
-            throw CommandFailure.usage("This host has no node's data. Give its address with --host ADDRESS.")
-        }
-        return address
-    }
-
-    private func requireLostCluster() throws {
-        guard var view = try? Target.parse([]).view() else { return }
-        let own = DataDirectory.node(at: self.directory).map { Int($0.rawValue) }
-        let others = view.statuses().filter { $0.id != own && $0.state != "down" }.map { "\($0.id)" }
-        if view.reports().contains(where: \.has_majority) {
+    /// The other nodes' ports tell that they run, even if they would refuse this command's login.
+    private static func requireLoss(of others: [ClusterSeed.Node]) throws {
+        if (try? Target.parse([]).view())?.reports().contains(where: \.has_majority) == true {
             throw CommandFailure(
                 code: 1, message: "This host's cluster has a majority, so nothing was changed. See `kintsugi status`.")
         }
-        guard others.isEmpty else {
-            throw CommandFailure(
-                code: 1,
-                message:
-                    "Node \(others.joined(separator: ", ")) still runs, so nothing was changed. Stop it, and name a copy of its data with --survivors."
-            )
-        }
+        guard let other = others.first(where: Self.listens) else { return }
+        throw CommandFailure(
+            code: 1,
+            message:
+                "Node \(other.node) still runs, so nothing was changed. If the majority is lost, stop it, and name a copy of its data with --survivors."
+        )
+    }
+
+    private static func listens(_ node: ClusterSeed.Node) -> Bool {
+        (try? ClientSocket(host: node.host, port: node.port, timeoutMilliseconds: 2000)) != nil
     }
 
     /// The new node gets this host's address and remembered settings.
@@ -158,6 +156,10 @@ struct HostRecovery {
             }
             sleep(1)
         }
+        guard !Self.listens(seed.peers[0]) else { return }
+        note(
+            "Warning: no node can join, as nothing answers at \(seed.peers[0].host):\(seed.peers[0].port). Set peer.advertise in node.yaml."
+        )
     }
 
     private var isServing: Bool {

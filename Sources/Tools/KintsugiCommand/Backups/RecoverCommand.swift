@@ -100,6 +100,12 @@ struct RecoverCommand: ParsableCommand {
                 throw CommandFailure(
                     code: 73, message: "This host has none of the cluster's data: use another, or --survivors.")
             }
+            // A recovery keeps the cluster's ID, but its terms do not compare with the old cluster's.
+            let founders = paths.compactMap { DataDirectory.seed(path: $0)?.seed.peers.map(\.member) }
+            guard self.dir != nil || Set(founders).count <= 1 else {
+                throw CommandFailure.usage(
+                    "These directories and this host's are of different histories: `recover` was run in between.")
+            }
             let best = found.max { $0.end(of: .default) < $1.end(of: .default) }!
             // A host keeps its number.
             let heir = own.isEmpty ? best : found[0]

@@ -58,7 +58,10 @@ struct ConfigCommand: ParsableCommand {
         private func inForce() throws -> (settings: [String: Settings.Found], kept: [Setting: String]) {
             var flags = self.flags
             let asked = try Settings(flags: flags.given, environment: ProcessInfo.processInfo.environment)
-            let installed = asked[.config] == nil ? try? InstalledNode.directory() : nil
+            var installed: String?
+            do { if asked[.config] == nil { installed = try InstalledNode.directory() } } catch {
+                note("Warning: this leaves out \(InstalledNode.settingsPath), which is malformed or needs root.")
+            }
             let directory = asked.text(.dir) ?? installed
             if let directory, Files.isLocked(directory), flags.config == nil, asked.cleared.isEmpty {
                 // Commands take the password file from the environment too.

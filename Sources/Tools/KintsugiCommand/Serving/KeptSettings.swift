@@ -46,8 +46,9 @@ enum KeptSettings {
     /// A certificate takes its key with it. If the cluster has an authority, the node goes on with TLS.
     static func load(_ directory: String, without cleared: Set<Setting>) throws(CommandFailure) -> [Setting: String] {
         var kept = try Self.load(directory)
-        if cleared.contains(.tlsCertificate), kept.removeValue(forKey: .tlsKey) != nil, Self.hasAuthority(directory) {
-            kept[.tls] = kept[.tls] ?? "required"
+        if cleared.contains(.tlsCertificate), kept.removeValue(forKey: .tlsKey) != nil, kept[.tls] == nil {
+            kept[.tls] = Self.hasAuthority(directory) ? "required" : nil
+            if kept[.tls] == nil { note("Warning: without a certificate or `kintsugi ca create`, there is no TLS.") }
         }
         return kept.filter { !cleared.contains($0.key) && !$0.key.isCleared(by: $0.value) }
     }
