@@ -176,9 +176,11 @@ def test_the_simulator_passes_and_catches_each_planted_bug(cluster):
     simulate = ["simulate", "--postgres"]
     assert "passed" in cluster.run(*simulate, "--seed", "1", "--runs", "10")
     assert "passed" in cluster.run(*simulate, "--seed", "20000", "--runs", "5")
+    # A copy loses its tail between its testimony and its appointment.
+    assert "passed" in cluster.run(*simulate, "--seed", "909", "--runs", "1")
     bugs = [line.split()[0] for line in cluster.run(*simulate, "--planted", "list").splitlines()]
     # The search begins at the first seed that catches each.
-    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 1, 2, 19, 1, 1, 7, 1, 11, 3, 4, 1], strict=True):
+    for bug, seed in zip(bugs, [3, 8, 4, 23, 1, 1, 2, 19, 1, 1, 7, 1, 28, 5, 4, 1], strict=True):
         with pytest.raises(subprocess.CalledProcessError) as failure:
             cluster.run(*simulate, "--seed", str(seed), "--runs", "300", "--planted", bug)
         assert failure.value.returncode == 10, bug

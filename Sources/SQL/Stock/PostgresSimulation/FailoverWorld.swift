@@ -178,10 +178,12 @@ package struct FailoverWorld {
         guard self.record.quorum.isMet(by: { isCompleteOrWiped($0) || self.copies[$0].hasLostTail }) else {
             throw Violation(description: "the recorded quorum lacks \(name)")
         }
+        let primary = self.copies[self.record.primary]
+        // It lost its tail after it had testified. It has to give up the term: a promotion ends `hasLostTail`.
+        let isOverrated = self.record.fenced[self.record.primary].map { $0 > primary.end } ?? false
         let hasStopped =
-            self.record.phase == .fencing || self.record.hasPrimary && self.copies[self.record.primary].primacy == nil
-        guard isCompleteOrWiped(self.record.primary) || hasStopped && self.copies[self.record.primary].hasLostTail
-        else {
+            self.record.phase == .fencing || (self.record.hasPrimary || isOverrated) && primary.primacy == nil
+        guard isCompleteOrWiped(self.record.primary) || hasStopped && primary.hasLostTail else {
             throw Violation(description: "the appointed primary lacks \(name)")
         }
     }
