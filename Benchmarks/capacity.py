@@ -66,7 +66,7 @@ def measure(cluster: Cluster, spaces: int, backup: Path) -> None:
     with step(cluster, "status"):
         cluster.say("status")
     with step(cluster, "backup"):
-        cluster.say("backup", "create", str(backup))
+        cluster.say("backup", "create", str(backup), seconds=3 * PATIENCE)
     busiest = max(NODES, key=lambda node: count_led(cluster, node))
     with step(cluster, "failover"):
         cluster.kill(busiest)

@@ -93,10 +93,10 @@ class Cluster:
         """The JSON output of an administration command."""
         return json.loads(self.run(*words, *self._target(), "--json"))
 
-    def say(self, *words: str) -> str:
+    def say(self, *words: str, seconds: float = TIMEOUT) -> str:
         """What an administration command tells a person, on both its streams."""
         command = [str(self.binary), *words, *self._target()]
-        return subprocess.check_output(command, env=ENVIRONMENT, stderr=subprocess.STDOUT, text=True, timeout=TIMEOUT)
+        return subprocess.check_output(command, env=ENVIRONMENT, stderr=subprocess.STDOUT, text=True, timeout=seconds)
 
     def _target(self) -> list[str]:
         return ["--connect", self.address(min(self._processes), "redis"), *self._login]
