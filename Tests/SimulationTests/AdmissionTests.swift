@@ -35,7 +35,7 @@ import Testing
     @Test func writesAreAdmittedInOrderUnlessTheirClientsHaveLeft() {
         for client: ClientID in [3, 1, 2, 4, 5] { self.cluster.submit(1, set: "key", "\(client)", client: client) }
         #expect(self.cluster.cores[1]!.withdraw(4))
-        self.cluster.cores[1]!.closed(5)
+        self.cluster.cores[1]!.desk.closed(5)
         self.cluster.failsSnapshots = []
         self.cluster.run(.seconds(6))
         for client: ClientID in 1...5 {
@@ -54,7 +54,7 @@ import Testing
         let value = String(repeating: "x", count: 5000)
         for client: ClientID in 1...2 { self.cluster.submit(1, set: "key", value, client: client) }
         #expect(self.cluster.replies[1] == nil && self.cluster.replies[2] == ["refused: logFull"])
-        self.cluster.cores[1]!.closed(1)
+        self.cluster.cores[1]!.desk.closed(1)
         self.cluster.submit(1, set: "key", value, client: 3)
         #expect(self.cluster.replies[3] == nil)
     }

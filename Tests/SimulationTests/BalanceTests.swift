@@ -100,7 +100,7 @@ import Testing
         self.cluster.run(.seconds(4))
         let space = try #require(
             self.core.spaces.dropFirst().first { self.core.table.status(of: $0).leader == NodeID(3) })
-        let (group, wanted) = (try #require(self.core.groups[space.group.id]), [NodeID(1), NodeID(2), NodeID(4)])
+        let (group, wanted) = (try #require(self.core.table.groups[space.group.id]), [NodeID(1), NodeID(2), NodeID(4)])
         let before = group.replica.lastIndex
         self.submit(.place([PlacementChange(group.id, madeOf: space.placement!.version, .want(wanted, resting: []))]))
         try #require(self.cluster.run(.seconds(5)) { group.replica.membership.voters.map(\.node) == wanted })

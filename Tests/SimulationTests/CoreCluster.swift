@@ -235,7 +235,8 @@ final class CoreCluster {
                 core.begin(now: self.now, wall: self.wall(node))
                 for link in self.links where link.contains(node) {
                     let other = link[0] == node ? link[1] : link[0]
-                    core.peerWatch.heard(NodeID(other), self.cores[other]!.beat(to: NodeID(node)), at: self.now)
+                    core.peerWatch.heard(
+                        NodeID(other), self.cores[other]!.peerWatch.beat(to: NodeID(node)), at: self.now)
                 }
                 core.peerWatch.judgeSilence()
                 core.tick()
@@ -254,7 +255,7 @@ final class CoreCluster {
                 let isOpen = self.reach.contains { $0.contains(a) && $0.contains(b) }
                 if isOpen { self.introduce(a, b) }
                 let isReached =
-                    isOpen && self.cores[a]!.isKnown(NodeID(b)) && self.cores[b]!.isKnown(NodeID(a))
+                    isOpen && self.cores[a]!.roster.isKnown(NodeID(b)) && self.cores[b]!.roster.isKnown(NodeID(a))
                 if !isReached, self.links.contains([a, b]) { self.drop([a, b], isRefused: false) }
                 guard isReached, self.links.insert([a, b]).inserted else { continue }
                 for (node, other) in [(a, b), (b, a)] {
@@ -267,7 +268,7 @@ final class CoreCluster {
 
     /// Whoever knows where the other is sends it beats.
     private func introduce(_ a: UInt32, _ b: UInt32) {
-        for (node, other) in [(a, b), (b, a)] where self.cores[other]!.isKnown(NodeID(node)) {
+        for (node, other) in [(a, b), (b, a)] where self.cores[other]!.roster.isKnown(NodeID(node)) {
             self.cores[node]!.proof.discover(self.disks[other]!.member)
         }
     }
@@ -289,7 +290,7 @@ final class CoreCluster {
         for link in self.carried.keys {
             for (node, other) in [(link[0], link[1]), (link[1], link[0])] {
                 self.cores[node]?.begin(now: self.now, wall: self.wall(node))
-                self.cores[node]?.isBusy(NodeID(other), for: .milliseconds(10))
+                self.cores[node]?.peerWatch.isBusy(NodeID(other), for: .milliseconds(10))
             }
         }
     }
@@ -454,13 +455,13 @@ final class CoreCluster {
     /// The scrubber of a node finds something.
     func find(_ rot: Rot, on node: UInt32) {
         self.cores[node]!.begin(now: self.now, wall: self.wall(node))
-        self.cores[node]!.rotten(rot, window: 0)
+        self.cores[node]!.state.scrub.rotten(rot, window: 0)
         self.turn(node)
     }
 
     func rewritten(_ file: NodeFile, bytes: Int?, on node: UInt32) {
         self.cores[node]!.begin(now: self.now, wall: self.wall(node))
-        self.cores[node]!.fileRewritten(file, bytes: bytes)
+        self.cores[node]!.state.scrub.fileRewritten(file, bytes: bytes)
         self.turn(node)
     }
 
@@ -505,7 +506,7 @@ final class CoreCluster {
         self.cores.keys.sorted().filter { self.cores[$0]!.inspect(group)?.role == .leader }
     }
 
-    func isReady(_ nodes: UInt32...) -> Bool { nodes.allSatisfy { self.cores[$0]?.isReady ?? false } }
+    func isReady(_ nodes: UInt32...) -> Bool { nodes.allSatisfy { self.cores[$0]?.reporter.isReady ?? false } }
 
     func voters(_ node: UInt32, _ group: GroupID = .default) -> [MemberID] {
         self.cores[node]?.inspect(group)?.voters ?? []

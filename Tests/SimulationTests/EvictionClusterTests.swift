@@ -41,7 +41,9 @@ import Testing
     }
 
     /// In KiB.
-    private func size(_ group: GroupID = .default) -> Int { self.cluster.cores[2]!.memoryUse(of: group)!.used >> 10 }
+    private func size(_ group: GroupID = .default) -> Int {
+        self.cluster.cores[2]!.memory.memoryUse(of: group)!.used >> 10
+    }
 
     @Test func aFullCacheLeavesRoomForAnother() {
         self.start(400, 400, 400)

@@ -12,7 +12,7 @@ import Testing
     init() throws {
         self.cluster.start(1, 2, 3)
         self.cluster.run(.seconds(5))
-        for group in [GroupID.system, .default] { _ = self.cluster.cores[1]!.transfer(group, to: NodeID(1)) }
+        for group in [GroupID.system, .default] { _ = self.cluster.cores[1]!.table.transfer(group, to: NodeID(1)) }
         self.cluster.run(.seconds(2))
         try #require(self.cluster.leaders() == [1] && self.cluster.leaders(.system) == [1])
     }

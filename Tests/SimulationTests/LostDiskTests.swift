@@ -16,7 +16,9 @@ import Testing
             #expect(
                 cluster.run(.seconds(10)) {
                     if cluster.leaders(group) == [leader] { return true }
-                    for node in cluster.leaders(group) { _ = cluster.cores[node]!.transfer(group, to: NodeID(leader)) }
+                    for node in cluster.leaders(group) {
+                        _ = cluster.cores[node]!.table.transfer(group, to: NodeID(leader))
+                    }
                     return false
                 })
         }
@@ -203,20 +205,22 @@ import Testing
         let twin = RunHistory(RunMark(run: 2, token: 77))
         let founder = cluster.founders[2]
         #expect(
-            cluster.cores[1]!.numberUse(founder, twin) == .taken && cluster.cores[2]!.numberUse(founder, twin) == .taken
+            cluster.cores[1]!.peerWatch.numberUse(founder, twin) == .taken
+                && cluster.cores[2]!.peerWatch.numberUse(founder, twin) == .taken
         )
-        #expect(cluster.cores[2]!.numberUse(founder, cluster.disks[3]!.history) == .free)
+        #expect(cluster.cores[2]!.peerWatch.numberUse(founder, cluster.disks[3]!.history) == .free)
         // 2 has just started, and has met nobody under 3's number.
         cluster.stop(2)
         cluster.reach = [[1, 2], [1, 3]]
         cluster.start(2)
         cluster.run(.milliseconds(50))
-        #expect(cluster.cores[2]!.numberUse(founder, twin) == .taken)
+        #expect(cluster.cores[2]!.peerWatch.numberUse(founder, twin) == .taken)
         // The first one is gone.
         cluster.stop(3)
         cluster.run(.milliseconds(500))
         #expect(
-            cluster.cores[1]!.numberUse(founder, twin) == .free && cluster.cores[2]!.numberUse(founder, twin) == .free)
+            cluster.cores[1]!.peerWatch.numberUse(founder, twin) == .free
+                && cluster.cores[2]!.peerWatch.numberUse(founder, twin) == .free)
     }
 
     /// Copies of the disks, 3's a later one, are restored. 1 and 2 go on from theirs before 3 is there: what it has is not their
@@ -230,7 +234,7 @@ import Testing
                 cluster.run(.seconds(5)) {
                     let leaders = cluster.leaders(group)
                     for node in leaders where node != next.rawValue {
-                        _ = cluster.cores[node]!.transfer(group, to: next)
+                        _ = cluster.cores[node]!.table.transfer(group, to: next)
                     }
                     return leaders == [next.rawValue]
                 }
@@ -272,8 +276,10 @@ import Testing
         beat.answering = [Beat.Process(node: NodeID(3), token: former.token)]
         for (age, use) in [(0, .taken), (.seconds(1), .free)] as [(Nanoseconds, NumberUse)] {
             beat.coreAge = age
-            cluster.cores[2]!.heard(NodeID(1), beat, at: cluster.now)
-            #expect(cluster.cores[2]!.numberUse(cluster.founders[2], RunHistory(RunMark(run: 2, token: 77))) == use)
+            cluster.cores[2]!.peerWatch.heard(NodeID(1), beat, at: cluster.now)
+            #expect(
+                cluster.cores[2]!.peerWatch.numberUse(cluster.founders[2], RunHistory(RunMark(run: 2, token: 77)))
+                    == use)
         }
     }
 
@@ -291,8 +297,8 @@ import Testing
         var beat = Beat(run: cluster.disks[1]!.history.last)
         for (token, use) in [(former.token, .unclear), (77, .taken)] as [(UInt64, NumberUse)] {
             beat.answering = [Beat.Process(node: NodeID(3), token: token)]
-            cluster.cores[2]!.heard(NodeID(1), beat, at: cluster.now)
-            #expect(cluster.cores[2]!.numberUse(cluster.founders[2], cluster.disks[3]!.history) == use)
+            cluster.cores[2]!.peerWatch.heard(NodeID(1), beat, at: cluster.now)
+            #expect(cluster.cores[2]!.peerWatch.numberUse(cluster.founders[2], cluster.disks[3]!.history) == use)
         }
     }
 
@@ -302,9 +308,9 @@ import Testing
         let cluster = self.led(3, by: 1)
         let old = cluster.cores[3]!
         old.begin(now: cluster.now + .seconds(3), wall: cluster.wall(3))
-        old.numberTaken(by: NodeID(1))
+        old.peerWatch.numberTaken(by: NodeID(1))
         #expect(old.effects.events.isEmpty)
-        old.numberTaken(by: NodeID(2))
+        old.peerWatch.numberTaken(by: NodeID(2))
         #expect(old.effects.events.contains { if case .superseded = $0 { true } else { false } })
     }
 
@@ -313,7 +319,7 @@ import Testing
     @Test func whoWasThereAllTheTimeStays() {
         let cluster = self.led(3, by: 1)
         let node = cluster.cores[3]!
-        for other in [1, 2] as [UInt32] { node.numberTaken(by: NodeID(other)) }
+        for other in [1, 2] as [UInt32] { node.peerWatch.numberTaken(by: NodeID(other)) }
         #expect(!node.effects.events.contains { if case .superseded = $0 { true } else { false } })
     }
 

@@ -51,7 +51,7 @@ import Testing
             self.vote(others, in: cluster) && others.allSatisfy { cluster.cores[$0]!.register[NodeID(node)] == nil }
         }
         #expect(isGone && cluster.cores[node] == nil, "it has ended by itself")
-        #expect(others.allSatisfy { !cluster.cores[$0]!.isKnown(NodeID(node)) })
+        #expect(others.allSatisfy { !cluster.cores[$0]!.roster.isKnown(NodeID(node)) })
         cluster.stop(others[0])
         self.write(others[1], "after", 2, in: cluster)
         // Started again it is let in by nobody.

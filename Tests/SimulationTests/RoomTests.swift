@@ -23,7 +23,8 @@ import Testing
 
     /// KiB above the margin.
     private func leave(_ room: Int, at node: UInt32) {
-        self.cluster.cores[node]!.room = DiskRoom(free: (1024 + room) << 10, total: 8 << 20, wantedMargin: 1 << 20)
+        self.cluster.cores[node]!.disks.room = DiskRoom(
+            free: (1024 + room) << 10, total: 8 << 20, wantedMargin: 1 << 20)
         self.cluster.run(.milliseconds(50))
     }
 

@@ -44,7 +44,7 @@ import Testing
                 cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 && cluster.leaders(.system).count == 1
             })
         // Among equals the last one is the first choice.
-        _ = cluster.cores[cluster.leaders()[0]]!.transfer(.default, to: NodeID(1))
+        _ = cluster.cores[cluster.leaders()[0]]!.table.transfer(.default, to: NodeID(1))
         cluster.run(.seconds(1))
         #expect(cluster.leaders() == [1])
         cluster.cores[3]!.journalFailed(.full, canPromise: true)

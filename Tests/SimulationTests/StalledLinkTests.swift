@@ -97,7 +97,7 @@ import Testing
     @Test func leadershipAlternatesIfStallsAreForgotten() {
         let moves = self.movesAroundFollower {
             for core in self.cluster.cores.values {
-                for at in core.peers.indices { core.peers[at].stalledAt = nil }
+                for at in core.roster.peers.indices { core.roster.peers[at].stalledAt = nil }
             }
         }
         #expect(moves > 2)
