@@ -77,7 +77,7 @@ struct SetupCommand: ParsableCommand {
     }
 
     /// Only this machine's own addresses can be bound.
-    private static func isLocal(_ host: String) -> Bool {
+    static func isLocal(_ host: String) -> Bool {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_DGRAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
