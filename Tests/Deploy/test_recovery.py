@@ -139,6 +139,7 @@ def test_a_fresh_host_recovers_from_the_archive(ssh, shop):
     eventually("the base", lambda: ssh(FIRST, f"kintsugi backup verify {TARGET} --replay").returncode == 0)
     stop(ssh, *FOUNDERS)
     succeed(ssh, FRESH, "apt install ./kintsugi_*.deb")
+    assert ssh(FRESH, f"{RECOVER} --from {TARGET} --host {FIRST}").returncode == 64
     receipt = json.loads(succeed(ssh, FRESH, f"{RECOVER} --from {TARGET} --host {FRESH} --json"))
     shop.host = FRESH
     assert (receipt["dir"], shop.read()) == ("/var/lib/kintsugi", [1, 1, 1])

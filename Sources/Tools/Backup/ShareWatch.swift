@@ -16,7 +16,11 @@ struct ShareWatch {
             while true {
                 sleep(2)
                 // A share that hangs leaves it unknown.
-                self.monitor.host.shares_backups = nil
+                let timeout = Task.detached {
+                    guard (try? await Task.sleep(for: .seconds(10))) != nil else { return }
+                    self.monitor.host.shares_backups = nil
+                }
+                defer { timeout.cancel() }
                 self.monitor.host.shares_backups = self.monitor.snapshot.flatMap(Self.isShared)
             }
         }

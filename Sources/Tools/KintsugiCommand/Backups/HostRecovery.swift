@@ -37,6 +37,9 @@ struct HostRecovery {
                 "Give an empty directory with --dir. Or run this as root on a host with the package, where \(self.directory) belongs to the user kintsugi."
             )
         }
+        if let host, host.isWildcard || !SetupCommand.isLocal(host.host) {
+            throw CommandFailure.usage("\(host.host) is not an address of this host.")
+        }
         // Held until the process ends.
         guard flock(try Files.open("/run/kintsugi-recover.lock", O_RDWR | O_CREAT), LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure(code: 73, message: "Another `kintsugi recover` is running on this host.")

@@ -58,7 +58,13 @@ struct StatusCommand: ParsableCommand {
     }
 
     func run() throws {
-        var view = try self.target.view()
+        var view: ClusterView
+        do { view = try self.target.view() } catch let failure as CommandFailure
+            where self.check && failure.code == 69 && !self.target.hasCluster
+        {
+            // This host's node has lost its data.
+            throw CommandFailure(code: 1, message: failure.message)
+        }
         let named = self.target.connect.flatMap { HostPort($0) }
         repeat {
             let statuses = view.statuses()
