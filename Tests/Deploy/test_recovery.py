@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import pytest
 from hosts import FOUNDERS, follow, succeed
@@ -15,11 +16,18 @@ FIRST, SECOND, THIRD = FOUNDERS
 FRESH = "10.0.0.4"
 SHARE = "/var/backups/kintsugi"
 TARGET = f"{SHARE} --key-file backup.key"
+INSTALL = "dpkg --install --no-triggers kintsugi_*.deb"
 RECOVER = "kintsugi recover --accept-loss --stopped"
 
 
 def section(page, title):
     return (ROOT / f"docs/operating/{page}.md").read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
+
+
+def deploy(ssh, title):
+    """Without the steps that only show something, which test_package.py checks."""
+    follow(ssh, re.sub(r"```sh\n[^`]*```\n\n```text\n[^`]*```", "", section("deploy", title)))
+    eventually("the cluster", lambda: ssh(FIRST, "kintsugi status").stdout.startswith("Healthy"))
 
 
 class Shop:
@@ -55,8 +63,11 @@ class Shop:
 
 @pytest.fixture
 def shop(ssh):
-    for title in ["Install", "Start the cluster", "Connect an application", "Schedule backups"]:
-        follow(ssh, section("deploy", title))
+    for host in FOUNDERS:
+        succeed(ssh, host, INSTALL)
+    for title in ["Start the cluster", "Connect an application", "Schedule backups"]:
+        deploy(ssh, title)
+    eventually("the first backup", lambda: ssh(FIRST, f"kintsugi backup verify {TARGET}").returncode == 0)
     application = Shop(ssh)
     application.write(1)
     return application
@@ -104,7 +115,7 @@ def test_the_three_runbooks(ssh, shop):
     stop(ssh, FIRST, SECOND)
     for host in FOUNDERS:
         succeed(ssh, host, "rm -r /etc/kintsugi /var/lib/kintsugi/* cluster.seed")
-    follow(ssh, section("deploy", "Start the cluster"))
+    deploy(ssh, "Start the cluster")
     follow(ssh, section("backup", "The site is gone").replace("--id ID", f"--id {latest}"))
     assert shop.read() == [4, 4, 4]
     eventually("the next backup", lambda: ask(ssh, FIRST, "backup status").get("last_written"))
@@ -138,7 +149,7 @@ def test_a_fresh_host_recovers_from_the_archive(ssh, shop):
     shop.run(f"kintsugi backup schedule {TARGET} --continuous; scp backup.key {FRESH}:")
     eventually("the base", lambda: ssh(FIRST, f"kintsugi backup verify {TARGET} --replay").returncode == 0)
     stop(ssh, *FOUNDERS)
-    succeed(ssh, FRESH, "apt install ./kintsugi_*.deb")
+    succeed(ssh, FRESH, INSTALL)
     assert ssh(FRESH, f"{RECOVER} --from {TARGET} --host {FIRST}").returncode == 64
     receipt = json.loads(succeed(ssh, FRESH, f"{RECOVER} --from {TARGET} --host {FRESH} --json"))
     shop.host = FRESH
