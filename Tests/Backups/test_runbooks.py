@@ -23,7 +23,7 @@ def runbook(title, replacements):
     lines = [line for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL) for line in block.splitlines()]
     lines = [line if " list " in line else line + " --dir DIR" for line in lines if line.startswith("kintsugi backup ")]
     replacements = replacements | {"kintsugi": BINARY}
-    return [[str(replacements.get(word, word)) for word in line.split()] for line in lines]
+    return [[str(replacements.get(word, word)) for word in line.split() if word != "&&"] for line in lines]
 
 
 def follow(words):

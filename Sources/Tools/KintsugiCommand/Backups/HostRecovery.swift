@@ -159,6 +159,11 @@ struct HostRecovery {
             }
             sleep(1)
         }
+        // A space that is lost may keep the node from ever being ready.
+        var view = try Target.parse([]).view()
+        for _ in 0..<Self.startSeconds where !view.reports().contains(where: { $0.not_ready == nil }) { sleep(1) }
+        // Users can log in once the node has read the catalog, and this read comes after its own.
+        _ = try? view.askOne(.space(.list))
         guard !Self.listens(seed.peers[0]) else { return }
         note(
             "Warning: no node can join, as nothing answers at \(seed.peers[0].host):\(seed.peers[0].port). Set peer.advertise in node.yaml."
