@@ -37,6 +37,9 @@ struct HostRecovery {
                 "Give an empty directory with --dir. Or run this as root on a host with the package, where \(self.directory) belongs to the user kintsugi."
             )
         }
+        if let host, host.isWildcard || !SetupCommand.isLocal(host.host) {
+            throw CommandFailure.usage("\(host.host) is not an address of this host.")
+        }
         // Held until the process ends.
         guard flock(try Files.open("/run/kintsugi-recover.lock", O_RDWR | O_CREAT), LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure(code: 73, message: "Another `kintsugi recover` is running on this host.")
@@ -156,6 +159,11 @@ struct HostRecovery {
             }
             sleep(1)
         }
+        // A space that is lost may keep the node from ever being ready.
+        var view = try Target.parse([]).view()
+        for _ in 0..<Self.startSeconds where !view.reports().contains(where: { $0.not_ready == nil }) { sleep(1) }
+        // Users can log in once the node has read the catalog, and this read comes after its own.
+        _ = try? view.askOne(.space(.list))
         guard !Self.listens(seed.peers[0]) else { return }
         note(
             "Warning: no node can join, as nothing answers at \(seed.peers[0].host):\(seed.peers[0].port). Set peer.advertise in node.yaml."
