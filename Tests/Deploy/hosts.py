@@ -6,7 +6,7 @@ from harness.nodes import eventually
 
 FOUNDERS = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 # A reader repeats these until they show what the page does.
-REPEATABLE = re.compile(r"kintsugi (status|node list|backup verify) ")
+REPEATABLE = re.compile(r"kintsugi (status|node list|backup verify)\b")
 
 
 def succeed(ssh, host, script):
