@@ -48,7 +48,10 @@ class Cache:
         began = time.monotonic()
         while time.monotonic() - began <= LONGEST_WAIT:
             with contextlib.suppress(redis.RedisError):
-                count, _ = self._client.pipeline().incr("count").set("value", bytes(4000)).execute()
+                transaction = self._client.pipeline()
+                transaction.incr("count")
+                transaction.set("value", bytes(4000))
+                count, _ = transaction.execute()
                 if count <= self._count and not self._may_lose:
                     raise Failure(f"{self.name} went back from {self._count} to {count}")
                 self._count = count
