@@ -60,6 +60,8 @@ package enum Feature: Sendable {
     case boundMounts
     /// Nodes tell each other of a slow disk, and the ledger records it. A change of strategy waits for no retired disk.
     case slowDisks
+    /// Join files have the floating address, and the names for certificates.
+    case clusterNames
     /// The failover record has the commands of `space upgrade`.
     case postgresUpgrades
     /// A cache answers a transaction that only reads like any other read.
@@ -87,7 +89,7 @@ package enum Feature: Sendable {
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
-            .readTransactions, .postgresOperators, .rankedWitnesses:
+            .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames:
             9
         }
     }
