@@ -36,7 +36,32 @@ import Testing
 
     @Test func theStatusOfAnEarlierReleaseDecodes() {
         let status = AdminJSON.decode(NodeStatus.self, from: #"{"id":1,"state":"up","groups":[],"certificate":null}"#)
-        #expect(status == NodeStatus(id: 1, state: "up", groups: []))
+        #expect(status == NodeStatus(id: 1, state: .up, groups: []))
+    }
+
+    @Test func theWordsOfALaterReleaseAreKept() throws {
+        let json = #"{"kind":"queue","name":"a","settings":{"strategy":"chain"}}"#
+        let space = try #require(AdminJSON.decode(SpaceDefinition.self, from: json))
+        #expect("\(space.kind)" == "queue")
+        #expect(self.text(.definitions([space])) == "[\(json)]")
+    }
+
+    /// As release 0.8.0 words them.
+    private static let errors: [(String, AdminError.Kind, AdminError.Code?)] = [
+        ("ERR node 2 lacks the room: add a node first, or pass --force", .refused, .needsForce),
+        ("ERR this node wants TLS: rediss:// instead of redis://", .refused, .needsTLS),
+        ("ERR usage: KINTSUGI STATUS | INCIDENTS", .refused, .unknownRequest),
+        ("ERR usage: KINTSUGI SPACE LIST", .refused, nil),
+        ("ERR unknown command 'KINTSUGI'", .refused, .notANode),
+        ("TLS TLS: certificate verify failed", .untrusted, .badCertificate),
+        ("TIMEOUT the space 'a' was created, but has no leader yet", .timedOut, .unready),
+        ("NOPERM still waiting", .denied, nil), ("LATER a reason", .other, nil), ("", .other, nil),
+    ]
+
+    @Test(arguments: errors)
+    func anErrorReplyHasAKindAndACode(reply: String, kind: AdminError.Kind, code: AdminError.Code?) {
+        let error = AdminError(reply: reply)
+        #expect(error.kind == kind && error.code == code)
     }
 
     @Test func usersTextStaysText() {

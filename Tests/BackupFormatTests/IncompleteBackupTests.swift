@@ -18,7 +18,7 @@ private struct Target {
                     backup.addMissing(name, reason: "down")
                     continue
                 }
-                let definition = SpaceDefinition(name: name, kind: "cache", settings: SpaceSettings())
+                let definition = SpaceDefinition(name: name, kind: .cache, settings: SpaceSettings())
                 try backup.add(definition, progress: { _ in }) { space in
                     if word.last != "0" { try space.write(Array("\(name)\(number)".utf8)[...]) }
                     if word.last == "?" { try space.omit("object") }

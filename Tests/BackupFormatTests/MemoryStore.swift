@@ -32,7 +32,7 @@ extension Repository {
     func save(series: String = "a", nonce: UInt32 = 0, _ body: (SpaceWriter) throws -> Void) throws -> Manifest {
         try BackupWriter.write(to: self, series: series, started: 0, nonce: nonce) { backup in
             try backup.add(
-                SpaceDefinition(name: "s", kind: "cache", settings: SpaceSettings()), progress: { _ in }, body)
+                SpaceDefinition(name: "s", kind: .cache, settings: SpaceSettings()), progress: { _ in }, body)
         }
     }
 

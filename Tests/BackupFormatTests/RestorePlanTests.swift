@@ -2,15 +2,15 @@ import AdminAPI
 import BackupFormat
 import Testing
 
-private func saved(_ name: String, _ number: Int?, kind: String = "cache") -> SpaceDefinition {
-    var settings = SpaceSettings(strategy: "in-sync", copies: 5, minCopies: 3)
+private func saved(_ name: String, _ number: Int?, kind: KindName = .cache) -> SpaceDefinition {
+    var settings = SpaceSettings(strategy: .inSync, copies: 5, minCopies: 3)
     settings.number = number
     return SpaceDefinition(name: name, kind: kind, settings: settings)
 }
 
 private func live(_ name: String, _ number: Int?, bytes: Int = 0, nodes: [Int] = [1]) -> SpaceInfo {
     SpaceInfo(
-        name: name, kind: "cache", number: number, strategy: "consensus", copies: 1, min_copies: 1, nodes: nodes,
+        name: name, kind: .cache, number: number, strategy: .consensus, copies: 1, min_copies: 1, nodes: nodes,
         bytes: bytes, survives: 0)
 }
 
@@ -50,7 +50,7 @@ private func live(_ name: String, _ number: Int?, bytes: Int = 0, nodes: [Int] =
     @Test func aSmallerClusterSaysWhatItCannotGive() throws {
         let plan = try RestorePlan([saved("a", 16)], existing: [], nodes: 1, replaces: false)
         #expect(plan.warnings.count == 3)
-        #expect(plan.steps[0].spaces[0].settings.strategy == "consensus")
+        #expect(plan.steps[0].spaces[0].settings.strategy == .consensus)
     }
 }
 
@@ -75,7 +75,7 @@ private func live(_ name: String, _ number: Int?, bytes: Int = 0, nodes: [Int] =
     @Test func aBucketNeedsMemoryForItsNames() {
         func fits(_ names: Int, used: Int) -> Bool {
             let need = RestoreRoom.Need(
-                of: saved("abc", nil, kind: "files"), streamBytes: 1, evicts: false, names: names)
+                of: saved("abc", nil, kind: .files), streamBytes: 1, evicts: false, names: names)
             return RestoreRoom(for: live("abc", nil), on: [1: self.node(used: used)]).fitsBeside(need)
         }
         #expect(fits(200, used: 500) && !fits(201, used: 500))

@@ -8,16 +8,16 @@ func report(of id: Int = 1, silent: [Int: Int] = [:]) -> NodeReport {
     let hasMajority = silent.count < 2
     let peers = (1...3).filter { $0 != id }.map { NodeStatus.Peer(id: $0, redis: "", up: silent[$0] == nil) }
     let status = NodeStatus(
-        id: id, state: hasMajority ? "up" : "cut-off", groups: [], peers: peers,
+        id: id, state: hasMajority ? .up : .cutOff, groups: [], peers: peers,
         unserved: hasMajority ? [] : ["default"])
     let nodes = (1...3).map {
-        NodeInfo(id: $0, state: silent[$0] == nil ? "up" : "down", peer: "host:1", redis: "", spaces: 1, leads: 0)
+        NodeInfo(id: $0, state: silent[$0] == nil ? .up : .down, peer: "host:1", redis: "", spaces: 1, leads: 0)
     }
     let space = SpaceInfo(
-        name: "default", kind: "cache", strategy: "consensus", copies: 3, min_copies: 2, nodes: [1, 2, 3], bytes: 0,
+        name: "default", kind: .cache, strategy: .consensus, copies: 3, min_copies: 2, nodes: [1, 2, 3], bytes: 0,
         survives: silent.isEmpty ? 1 : 0)
     var report = NodeReport(
-        cluster: "c", status: status, nodes: nodes, spaces: [space], scrub: ScrubStatus(id: id, state: "off"))
+        cluster: "c", status: status, nodes: nodes, spaces: [space], scrub: ScrubStatus(id: id, state: .off))
     report.has_majority = hasMajority
     report.not_ready = hasMajority ? nil : "no majority"
     report.silence_ms = silent
@@ -84,8 +84,8 @@ func failover(writesLost: String) -> [LedgerEntry] {
 
     @Test func aRepairShowsItsProgress() {
         var peer = report(of: 2)
-        peer.status.state = "recovering"
-        peer.progress = .init(unit: "bytes", done: 1 << 30, total: 4 << 30)
+        peer.status.state = .recovering
+        peer.progress = .init(unit: .bytes, done: 1 << 30, total: 4 << 30)
         peer.progress?.seconds_left = 40
         let summary = self.summary(report(), peers: [peer])
         #expect(summary.headline == "Serving, but node 2 is being repaired.")

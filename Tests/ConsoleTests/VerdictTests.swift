@@ -36,7 +36,7 @@ import Testing
 
     @Test func whatIsWrongWithOneNodeShowsAtAll() {
         let faults: [(words: String, change: (inout NodeReport) -> Void)] = [
-            ("unable to write to disk", { $0.status.state = "sick" }),
+            ("unable to write to disk", { $0.status.state = .sick }),
             ("no usable certificate", { $0.status.lacks_certificate = true }),
             ("valid only until", { $0.status.certificate = .init(expires: "2027", is_due: true) }),
             ("no node has 2 chunks", { $0.status.chunks = .init(missing: 0, total: 0, lost: 2, disk_full: false) }),
@@ -73,8 +73,8 @@ import Testing
 
     @Test func aNodeThatIsRefusedIsNotSaidToBeUnderRepair() {
         self.reports = [report(silent: [2: 9]), report(of: 2, silent: [1: 9, 3: 9]), report(of: 3, silent: [2: 9])]
-        self.reports[0].status.peers![0].refusal = "no key"
-        self.reports[1].status.peers![0].refusal = "no key"
+        self.reports[0].status.peers![0].refusal = PeerRefusal("no key")
+        self.reports[1].status.peers![0].refusal = PeerRefusal("no key")
         self.expect(.degraded, "node 2 cannot join: no key")
         for node in 1...3 {
             let summary = self.overview(at: node).summary

@@ -1,3 +1,4 @@
+import AdminAPI
 import Console
 import Testing
 
@@ -30,7 +31,7 @@ import Testing
     @Test(arguments: [("primary-backup", 2, true), ("primary-backup", 3, false), ("in-sync", 1, false)])
     func onlyPrimaryBackupMayLoseWhatItDeclares(strategy: String, lost: Int, passes: Bool) {
         let space = DrillResult.Space(
-            name: "s", client: "redis", strategy: strategy, acknowledged: 9, lost: lost, declared_lost: 2)
+            name: "s", client: "redis", strategy: StrategyName(strategy), acknowledged: 9, lost: lost, declared_lost: 2)
         #expect(space.failures.isEmpty == passes)
     }
 

@@ -10,15 +10,15 @@ import Testing
 
     private static func sound() -> Checklist {
         let nodes = (1...3).map {
-            NodeInfo(id: $0, state: "up", peer: "10.0.0.\($0):7101", redis: "", spaces: 1, leads: 0)
+            NodeInfo(id: $0, state: .up, peer: "10.0.0.\($0):7101", redis: "", spaces: 1, leads: 0)
         }
         let reports = nodes.map { node -> NodeReport in
             var certificate = NodeStatus.Certificate(expires: "2030-01-01T00:00:00Z", is_due: false)
             certificate.is_required = true
             certificate.authority = AuthorityInfo(fingerprint: "AA", expires: "2036-01-01T00:00:00Z")
-            let status = NodeStatus(id: node.id, state: "up", groups: [], certificate: certificate)
+            let status = NodeStatus(id: node.id, state: .up, groups: [], certificate: certificate)
             var report = NodeReport(
-                cluster: "c", status: status, nodes: nodes, spaces: [], scrub: ScrubStatus(id: node.id, state: "off"))
+                cluster: "c", status: status, nodes: nodes, spaces: [], scrub: ScrubStatus(id: node.id, state: .off))
             report.resources.disk_free_bytes = 1000
             report.resources.disk_margin_bytes = 100
             report.console = "https://host:7401"
@@ -85,14 +85,15 @@ import Testing
 
     @Test func machines() {
         self.expect(.problem, in: "health", fix: "systemctl") { $0.reports.removeLast() }
-        self.expect(.problem, in: "nodes", fix: "node add") { $0.nodes[2].state = "spare" }
+        self.expect(.problem, in: "nodes", fix: "node add") { $0.nodes[2].state = .spare }
         self.expect(.problem, in: "nodes", fix: "node replace") { $0.nodes[2].peer = "10.0.0.1:7102" }
         self.expect(.problem, in: "zones", fix: "zone: NAME") { $0.nodes[0].zone = "a" }
         self.expect(.problem, in: "zones", fix: "another zone") { list in
             for at in list.nodes.indices { list.nodes[at].zone = "a" }
             list.spaces = [
                 SpaceInfo(
-                    name: "a", kind: "cache", strategy: "", copies: 3, min_copies: 2, nodes: [], bytes: 0, survives: 1)
+                    name: "a", kind: .cache, strategy: .consensus, copies: 3, min_copies: 2, nodes: [], bytes: 0,
+                    survives: 1)
             ]
             list.spaces[0].critical_zones = ["a"]
         }

@@ -151,8 +151,8 @@ struct LostDiskTests {
     private static func awaitVoter(_ node: Int, in cluster: TestCluster) throws {
         try until("node \(node) to be a voter again") {
             guard let status = try cluster.statuses().first(where: { $0.id == node }) else { return false }
-            let voting = status.groups.filter { $0.role == "follower" || $0.role == "leader" }
-            return status.state == "up" && voting.count == 2
+            let voting = status.groups.filter { $0.role == .follower || $0.role == .leader }
+            return status.state == .up && voting.count == 2
         }
     }
 

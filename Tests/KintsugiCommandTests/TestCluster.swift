@@ -100,18 +100,18 @@ final class TestCluster {
         return view.statuses()
     }
 
-    func state(of node: Int) throws -> String? { try self.statuses().first { $0.id == node }?.state }
+    func state(of node: Int) throws -> String? { try self.statuses().first { $0.id == node }?.state.text }
 
     /// The roles of the group's replicas, sorted.
     func roles(of group: String) throws -> [String] {
-        try self.statuses().flatMap(\.groups).filter { $0.group == group }.map(\.role).sorted()
+        try self.statuses().flatMap(\.groups).filter { $0.group == group }.map(\.role.text).sorted()
     }
 
     /// Who leads the group, as soon as somebody does and every node in `up` says it is up.
     func leader(of group: String = "default", up: [Int] = [1, 2, 3]) throws -> Int {
         try awaited("a leader of \(group)", every: .milliseconds(100)) {
             let nodes = try self.statuses()
-            let areUp = nodes.allSatisfy { !up.contains($0.id) || $0.state == "up" }
+            let areUp = nodes.allSatisfy { !up.contains($0.id) || $0.state == .up }
             return areUp ? ClusterView.leader(of: group, in: nodes) : nil
         }
     }

@@ -55,7 +55,7 @@ import Testing
         let named = [3, 7] + Array(20..<25)
         let time = WallTime(nanoseconds: 1)
         _ = try BackupWriter.write(to: self.repository, series: "a-base", started: 0, nonce: 0) { backup in
-            try backup.add(SpaceDefinition(name: "s", kind: "files", settings: SpaceSettings()), progress: { _ in }) {
+            try backup.add(SpaceDefinition(name: "s", kind: .files, settings: SpaceSettings()), progress: { _ in }) {
                 try $0.write(chunkList: named.map { self.ids[$0] })
                 try $0.endChunkList(
                     before: SnapshotHead(

@@ -218,7 +218,7 @@ private final class World {
             to: self.repository, series: site.history.series + suffix, started: self.seconds, nonce: self.seconds
         ) { backup in
             for chain in site.uploader.archived.chains where sources.contains(chain.source) {
-                let definition = SpaceDefinition(name: chain.source.space, kind: "cache", settings: SpaceSettings())
+                let definition = SpaceDefinition(name: chain.source.space, kind: .cache, settings: SpaceSettings())
                 try backup.add(definition, progress: { _ in }) { writer in
                     try writer.write(chain.tip.encoded[...])
                     writer.describe(

@@ -6,14 +6,8 @@ package struct CommandFailure: Error {
     /// configuration.
     package var code: Int32
     package var message: String
-
-    /// - Parameter refusal: a node's, with `TIMEOUT` before it where what it refused may yet be done.
-    package init(refusal: String) {
-        let reason = refusal.split(separator: " ", maxSplits: 1).last.map(String.init) ?? refusal
-        self.init(
-            code: refusal.hasPrefix("TIMEOUT ") ? 75 : 1,
-            message: reason.prefix(1).uppercased() + reason.dropFirst() + ".")
-    }
+    /// The node's refusal, if it was one.
+    package var cause: (any Error)?
 
     package init(code: Int32, message: String) {
         self.code = code

@@ -97,17 +97,17 @@ extension SpaceRequest {
         }
     }
 
-    private static func options(_ words: ArraySlice<String>) throws(AdminError) -> (kind: String?, SpaceSettings) {
-        var (rest, kind, settings) = (words, String?.none, SpaceSettings())
+    private static func options(_ words: ArraySlice<String>) throws(AdminError) -> (kind: KindName?, SpaceSettings) {
+        var (rest, kind, settings) = (words, KindName?.none, SpaceSettings())
         while let option = rest.popFirst()?.uppercased() {
             guard let value = rest.popFirst() else { throw Self.usage }
             switch (option, Int(value)) {
-            case ("KIND", _): kind = value
+            case ("KIND", _): kind = KindName(value)
             case ("NUMBER", let number?): settings.number = number
             case ("POSTGRES-VERSION", let version?): settings.postgresVersion = version
             case ("REPLACES", _): settings.replaces = value
             case ("SHARDS", let shards?): settings.shards = shards
-            case ("STRATEGY", _): settings.strategy = value
+            case ("STRATEGY", _): settings.strategy = StrategyName(value)
             case ("COPIES", let copies?): settings.copies = copies
             case ("MIN-COPIES", let copies?): settings.minCopies = copies
             case ("MAXMEMORY", let bytes?): settings.maxMemory = bytes
@@ -152,7 +152,7 @@ extension SpaceRequest {
         case .upgrade(let name, let version, let isDryRun):
             ["UPGRADE", name, "\(version)"] + (isDryRun ? ["DRY-RUN"] : [])
         case .create(let name, nil, let settings): ["CREATE", name] + settings.words
-        case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind] + settings.words
+        case .create(let name, let kind?, let settings): ["CREATE", name, "KIND", kind.text] + settings.words
         case .alter(let name, let settings): ["ALTER", name] + settings.words
         }
     }
@@ -161,7 +161,7 @@ extension SpaceRequest {
 extension SpaceSettings {
     fileprivate var words: [String] {
         var words: [String] = []
-        if let strategy { words += ["STRATEGY", strategy] }
+        if let strategy { words += ["STRATEGY", strategy.text] }
         if let number { words += ["NUMBER", "\(number)"] }
         if let postgresVersion { words += ["POSTGRES-VERSION", "\(postgresVersion)"] }
         if let replaces { words += ["REPLACES", replaces] }

@@ -29,8 +29,8 @@ package enum AdminRequest: Codable, Equatable, Sendable {
 
 package enum SpaceRequest: Codable, Equatable, Sendable {
     case list
-    /// `kind` is cache, database, postgres or files; nil means cache.
-    case create(name: String, kind: String?, settings: SpaceSettings)
+    /// Without a kind, a cache.
+    case create(name: String, kind: KindName?, settings: SpaceSettings)
     case alter(name: String, settings: SpaceSettings)
     case drop(name: String)
     /// It does not wait for the continuous archive.
@@ -68,7 +68,7 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     }
 
     /// consensus, in-sync or primary-backup.
-    package var strategy: String?
+    package var strategy: StrategyName?
     package var copies: Int?
     package var minCopies: Int?
     package var maxLag: Lag?
@@ -104,7 +104,8 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var replaces: String?
 
     package init(
-        strategy: String? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil, maxMemory: Int? = nil,
+        strategy: StrategyName? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil,
+        maxMemory: Int? = nil,
         maxMemoryPolicy: String? = nil
     ) {
         self.strategy = strategy

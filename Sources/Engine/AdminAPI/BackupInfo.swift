@@ -50,13 +50,13 @@ package enum BackupRequest: Codable, Equatable, Sendable {
 /// What it takes to create a space again.
 package struct SpaceDefinition: Codable, Equatable, Sendable {
     package var name: String
-    package var kind: String
+    package var kind: KindName
     package var settings: SpaceSettings
     package var isProtected: Bool?
     /// In a backup: its size as `space list` showed it, by which a restore judges whether it fits.
     package var bytes: Int?
 
-    package init(name: String, kind: String, settings: SpaceSettings) {
+    package init(name: String, kind: KindName, settings: SpaceSettings) {
         self.name = name
         self.kind = kind
         self.settings = settings

@@ -13,7 +13,7 @@ package struct NodeList: Codable, Equatable, Sendable {
 
 package struct NodeInfo: Codable, Equatable, Sendable {
     package var id: Int
-    package var state: String
+    package var state: NodeState
     package var peer: String
     package var redis: String
     /// In how many spaces it votes.
@@ -26,7 +26,7 @@ package struct NodeInfo: Codable, Equatable, Sendable {
     package var release: String?
 
     package init(
-        id: Int, state: String, peer: String, redis: String, spaces: Int, leads: Int, version: Int? = nil,
+        id: Int, state: NodeState, peer: String, redis: String, spaces: Int, leads: Int, version: Int? = nil,
         zone: String? = nil
     ) {
         self.id = id

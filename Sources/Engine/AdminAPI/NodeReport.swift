@@ -29,14 +29,13 @@ package struct NodeReport: Codable, Equatable, Sendable {
 
     /// Work that keeps the node from full service.
     package struct Progress: Codable, Equatable, Sendable {
-        /// bytes, entries or chunks.
-        package var unit: String
+        package var unit: ProgressUnit
         package var done: Int
         package var total: Int
         /// At the speed so far.
         package var seconds_left: Int?
 
-        package init(unit: String, done: Int, total: Int) {
+        package init(unit: ProgressUnit, done: Int, total: Int) {
             self.unit = unit
             self.done = done
             self.total = total

@@ -2,15 +2,14 @@
 package struct NodeStatus: Codable, Equatable, Sendable {
     package struct Group: Codable, Equatable, Sendable {
         package var group: String
-        /// leader, follower, candidate, learner, primary, in-sync or backup.
-        package var role: String
+        package var role: GroupRole
         package var era: UInt32
         /// Within the era.
         package var term: UInt32
         package var commit: UInt64
         package var applied: UInt64
 
-        package init(group: String, role: String, era: UInt32, term: UInt32, commit: UInt64, applied: UInt64) {
+        package init(group: String, role: GroupRole, era: UInt32, term: UInt32, commit: UInt64, applied: UInt64) {
             self.group = group
             self.role = role
             self.era = era
@@ -19,7 +18,7 @@ package struct NodeStatus: Codable, Equatable, Sendable {
             self.applied = applied
         }
 
-        package var leads: Bool { self.role == "leader" || self.role == "primary" }
+        package var leads: Bool { self.role == .leader || self.role == .primary }
     }
 
     package struct Peer: Codable, Equatable, Sendable {
@@ -30,7 +29,7 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         /// Nil if there is no connection.
         @Nullable package var encrypted: Bool?
         /// Why the two nodes refuse each other's connections, if only an operator can change that.
-        package var refusal: String?
+        package var refusal: PeerRefusal?
         /// True if its heartbeats arrive only over TCP, and otherwise missing.
         package var lacks_udp: Bool?
         /// Missing unless it is behind in groups that this node leads.
@@ -111,10 +110,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     }
 
     package var id: Int
-    /// up, starting, recovering, sick or cut-off. The command line adds down, refused and unknown.
-    package var state: String
-    /// well, or the disk's fault.
-    package var disk: String?
+    package var state: NodeState
+    package var disk: DiskState?
     /// True if the disk works, but much more slowly than its peers'. Otherwise missing.
     package var is_disk_slow: Bool?
     package var run: UInt64?
@@ -143,7 +140,7 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     @Nullable package var rolled_back: String?
 
     package init(
-        id: Int, state: String, disk: String? = nil, run: UInt64? = nil, groups: [Group], spaces: [String]? = nil,
+        id: Int, state: NodeState, disk: DiskState? = nil, run: UInt64? = nil, groups: [Group], spaces: [String]? = nil,
         peers: [Peer]? = nil, certificate: Certificate? = nil, full: Bool? = nil, clock_ahead_ms: Int64? = nil,
         listeners: [String: String]? = nil, chunks: Chunks? = nil, unserved: [String]? = nil, rolled_back: String? = nil
     ) {

@@ -2,8 +2,7 @@
 package struct PostgresInfo: Codable, Equatable, Sendable {
     package struct Copy: Codable, Equatable, Sendable {
         package var node: Int
-        /// primary, standby, recovering, damaged or down.
-        package var state: String
+        package var state: PostgresCopyState
         /// What keeps it from full service.
         package var problem: String?
         /// Of a standby that streams: the primary's WAL that it has yet to flush, and to replay.
@@ -12,7 +11,7 @@ package struct PostgresInfo: Codable, Equatable, Sendable {
         /// The logical slots that it has. On a standby, those that would survive a failover to it.
         package var slots: [String]?
 
-        package init(node: Int, state: String, problem: String?) {
+        package init(node: Int, state: PostgresCopyState, problem: String?) {
             self.node = node
             self.state = state
             self.problem = problem

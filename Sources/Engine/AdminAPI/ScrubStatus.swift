@@ -15,8 +15,7 @@ package struct ScrubStatus: Codable, Equatable, Sendable {
     }
 
     package var id: Int
-    /// running, waiting or off. The command line adds down and refused.
-    package var state: String
+    package var state: ScrubberState
     package var interval_seconds: UInt64?
     /// The number of the pass that is running.
     @Nullable package var pass: UInt64?
@@ -32,7 +31,7 @@ package struct ScrubStatus: Codable, Equatable, Sendable {
     package var open: Int?
 
     package init(
-        id: Int, state: String, interval_seconds: UInt64? = nil, pass: UInt64? = nil, wanted_pass: UInt64? = nil,
+        id: Int, state: ScrubberState, interval_seconds: UInt64? = nil, pass: UInt64? = nil, wanted_pass: UInt64? = nil,
         checked_bytes: UInt64? = nil, total_bytes: UInt64? = nil, last_pass: Pass? = nil,
         oldest_unverified: String? = nil, oldest_unverified_seconds: UInt64? = nil, damaged: Int? = nil,
         repaired: Int? = nil, open: Int? = nil

@@ -7,20 +7,20 @@ package struct SpaceList: Codable, Equatable, Sendable {
 /// Optional fields that cannot be null are missing from earlier releases.
 package struct SpaceInfo: Codable, Equatable, Sendable {
     package struct Desired: Codable, Equatable, Sendable {
-        package var strategy: String
+        package var strategy: StrategyName
         package var copies: Int
 
-        package init(strategy: String, copies: Int) {
+        package init(strategy: StrategyName, copies: Int) {
             self.strategy = strategy
             self.copies = copies
         }
     }
 
     package var name: String
-    package var kind: String
+    package var kind: KindName
     /// By which Redis clients select a cache.
     @Nullable package var number: Int?
-    package var strategy: String
+    package var strategy: StrategyName
     package var copies: Int
     package var min_copies: Int
     /// The nodes that have a copy now.
@@ -66,7 +66,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var replaces: String?
 
     package init(
-        name: String, kind: String, number: Int? = nil, strategy: String, copies: Int, min_copies: Int, nodes: [Int],
+        name: String, kind: KindName, number: Int? = nil, strategy: StrategyName, copies: Int, min_copies: Int,
+        nodes: [Int],
         wanted: [Int]? = nil, leader: Int? = nil, keys: Int? = nil, bytes: Int, survives: Int, settled: Bool? = nil,
         awaits: [Int]? = nil, asked: Desired? = nil
     ) {
@@ -91,6 +92,7 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
 extension SpaceInfo {
     /// Databases and buckets never evict.
     package var evictionPolicy: String { self.maxmemory_policy ?? "noeviction" }
+    package var evicts: Bool { self.evictionPolicy != "noeviction" }
 
     /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will. Each shard has a
     /// part of the quota, and `shard` names the first that is full.
@@ -99,7 +101,7 @@ extension SpaceInfo {
             return shards.lazy.compactMap { shard in shard.exhaustedQuota.map { ($0.used, $0.limit, shard.name) } }
                 .first
         }
-        guard self.evictionPolicy == "noeviction", let limit = self.maxmemory, let used = self.maxmemory_used,
+        guard !self.evicts, let limit = self.maxmemory, let used = self.maxmemory_used,
             used >= limit - limit / 20
         else { return nil }
         return (used, limit, nil)

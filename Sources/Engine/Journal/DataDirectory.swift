@@ -7,7 +7,8 @@ package import Replication
 /// Why a directory is not taken, in one sentence that says what to do.
 package struct DirectoryRefused: Error, Sendable, CustomStringConvertible {
     package var description: String
-    init(_ description: String) { self.description = description }
+    var isInUse: Bool
+    init(_ description: String, isInUse: Bool = false) { (self.description, self.isInUse) = (description, isInUse) }
 }
 
 /// A node's data directory: `LOCK`, `node.identity.a` and `.b`, `cluster.seed.*`, `cluster.nodes.*` (`DataDirectory+Nodes`),
@@ -49,7 +50,8 @@ package final class DataDirectory: Sendable {
             tries += 1
             guard tries < lockTries else {
                 throw DirectoryRefused(
-                    "The data directory \(path) is in use by another process: stop that node first, or choose another with --dir."
+                    "The data directory \(path) is in use by another process: stop that node first, or choose another with --dir.",
+                    isInUse: true
                 )
             }
             usleep(50_000)
@@ -301,7 +303,8 @@ package final class DataDirectory: Sendable {
         }
         if Files.isLocked(path) || fd >= 0 && kintsugi_try_lock(fd) != 0 {
             if fd >= 0 { close(fd) }
-            throw DirectoryRefused("The data directory \(path) is in use by another process: stop that node first.")
+            throw DirectoryRefused(
+                "The data directory \(path) is in use by another process: stop that node first.", isInUse: true)
         }
         var found: NodeIdentity?
         var bad: [String] = []

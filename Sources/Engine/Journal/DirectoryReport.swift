@@ -98,13 +98,12 @@ package struct DirectoryReport: Sendable {
         do {
             found = try DataDirectory.look(at: path)
         } catch {
-            let text = "\(error)"
-            if text.contains("in use") {
+            if (error as? DirectoryRefused)?.isInUse == true {
                 return self.add(
                     .refused, "LOCK", "a running node has this directory",
                     "look at it with `kintsugi scrub --now --connect HOST:PORT`, or stop it first")
             }
-            return self.add(.refused, ".", text, "nothing is changed")
+            return self.add(.refused, ".", "\(error)", "nothing is changed")
         }
         if found.lock >= 0 { close(found.lock) }
         for name in strangers {

@@ -148,16 +148,16 @@ extension Runtime {
     private func progress(_ status: NodeStatus) -> NodeReport.Progress? {
         let bytes = self.core.incomingSnapshotBytes
         if bytes.total > 0 {
-            return .init(unit: "bytes", done: Int(clamping: bytes.received), total: Int(clamping: bytes.total))
+            return .init(unit: .bytes, done: Int(clamping: bytes.received), total: Int(clamping: bytes.total))
         }
         if let chunks = status.chunks, chunks.missing > 0 {
-            return .init(unit: "chunks", done: chunks.total - chunks.missing, total: chunks.total)
+            return .init(unit: .chunks, done: chunks.total - chunks.missing, total: chunks.total)
         }
-        guard !self.hasServed || status.state == "recovering" else { return nil }
+        guard !self.hasServed || status.state == .recovering else { return nil }
         let groups = self.core.groupStatus
         let applied = groups.reduce(UInt64(0)) { $0 &+ $1.applied }
         let known = groups.reduce(UInt64(0)) { $0 &+ max($1.last, $1.applied) }
-        return .init(unit: "entries", done: Int(clamping: applied), total: Int(clamping: known))
+        return .init(unit: .entries, done: Int(clamping: applied), total: Int(clamping: known))
     }
 
     private func withEstimate(_ progress: NodeReport.Progress?, now: Instant) -> NodeReport.Progress? {

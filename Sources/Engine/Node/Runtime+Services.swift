@@ -1,5 +1,4 @@
 import Catalog
-import Glibc
 import NIOCore
 import NodeCore
 import Replication
@@ -54,7 +53,7 @@ extension Runtime {
                 self.ports.append(ServicePort(wanted.name, (wanted.host, port), for: wanted.audience))
                 self.startServers(from: position + 1).cascade(to: started)
             case .failure(let error):
-                started.fail(ListenFailed(what: wanted.name, host: wanted.host, port: wanted.port, error))
+                started.fail(ServerError(port: wanted.name, wanted.host, wanted.port, error))
             }
         }
         return started.futureResult
@@ -93,18 +92,4 @@ private final class UnservedMachine: StateMachine {
     /// Never the last, so no snapshot is ever completed.
     func nextBlock(maxBytes: Int) -> CheckpointBlock { CheckpointBlock([], isLast: false) }
     func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) {}
-}
-
-struct ListenFailed: Error {
-    var what: String
-    var host: String
-    var port: Int
-    var reason: String
-
-    init(what: String, host: String, port: Int, _ error: any Error) {
-        self.what = what
-        self.host = host
-        self.port = port
-        self.reason = (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
-    }
 }

@@ -182,7 +182,7 @@ final class Runtime {
         let (host, port) = (self.configuration.peerHost, self.configuration.peerPort)
         let bound = NIOLoopBound(self, eventLoop: self.loop)
         return self.transport.listen()
-            .flatMapErrorThrowing { throw ListenFailed(what: "peer", host: host, port: port, $0) }
+            .flatMapErrorThrowing { throw ServerError(port: "peer", host, port, $0) }
             .flatMap { port in
                 bound.value.peerPort = port
                 return bound.value.startServers()

@@ -33,22 +33,34 @@ extension Server {
             [("peer", configuration.peerHost, configuration.peerPort)]
             + configuration.ports.map { ($0.name, $0.host, $0.port) }
         for (what, host, port) in addresses {
-            guard let reason = Self.whyNot(host, port) else { continue }
-            return ServerError(code: 69, message: Self.unusable(what, host, port, reason))
+            do { try Self.tryBinding(host, port) } catch { return ServerError(port: what, host, port, error) }
         }
         return nil
     }
 
-    /// Nil: it can be listened on.
-    private static func whyNot(_ host: String, _ port: Int) -> String? {
-        let address: SocketAddress
-        do { address = try Self.address(host, port) } catch { return "\(error)" }
+    private static func tryBinding(_ host: String, _ port: Int) throws {
+        let address = try Self.address(host, port)
         let socket = Glibc.socket(
             Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard socket >= 0 else { return String(cString: strerror(errno)) }
+        guard socket >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
         defer { close(socket) }
         var yes: Int32 = 1
         setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<Int32>.size))
-        return address.withSockAddr { bind(socket, $0, socklen_t($1)) == 0 ? nil : String(cString: strerror(errno)) }
+        let code = address.withSockAddr { bind(socket, $0, socklen_t($1)) == 0 ? 0 : errno }
+        guard code == 0 else { throw IOError(errnoCode: code, reason: "bind") }
+    }
+}
+
+extension ServerError {
+    /// The port of that name cannot be listened on.
+    init(port name: String, _ host: String, _ port: Int, _ error: any Error, note: String = "") {
+        let code = (error as? IOError)?.errnoCode
+        let reason = code.map { String(cString: strerror($0)) } ?? "\(error)"
+        let ending = name == "peer" ? ", and where the other nodes reach it now with --peer-advertise." : "."
+        let advice =
+            code == EADDRNOTAVAIL
+            ? "This machine has no such address: say which one it has with --\(name)-listen\(ending)"
+            : "Choose another with --\(name)-listen, or stop the process that uses it."
+        self.init(code: 69, message: "The \(name) port \(host):\(port) cannot be used: \(reason)\(note). \(advice)")
     }
 }

@@ -242,10 +242,7 @@ package final class Server: Sendable {
                     )
                 })
         } catch {
-            throw ServerError(
-                code: 69,
-                message: Self.unusable(
-                    "peer", configuration.peerHost, configuration.peerPort, "\(error.reason) (UDP)"))
+            throw ServerError(port: "peer", configuration.peerHost, configuration.peerPort, error, note: " (UDP)")
         }
         heartbeats.start()
         defer { heartbeats.stop() }
@@ -290,8 +287,7 @@ package final class Server: Sendable {
                 inbox.attach(runtime)
                 let bound = NIOLoopBound(runtime, eventLoop: loop)
                 return runtime.listen().map { bound }
-            }.flatMap { $0 }.flatMapError { error in loop.makeFailedFuture(Self.explain(error, configuration)) }
-                .hop(to: servers).get()
+            }.flatMap { $0 }.hop(to: servers).get()
         } catch {
             // It never began: nobody else ends it.
             end.fail(error)
@@ -371,22 +367,6 @@ package final class Server: Sendable {
             message:
                 "The journal in \(directory.journalPath) is corrupt where no snapshot covers it (\(reason); see the lines above, or `kintsugi journal verify \(directory.path)`), and no other node has what was here: nothing was truncated. Restore this directory from a copy."
         )
-    }
-
-    private static func explain(_ error: any Error, _ configuration: ServerConfiguration) -> any Error {
-        guard let error = error as? ListenFailed else { return error }
-        return ServerError(
-            code: 69,
-            message: Self.unusable(error.what, error.host, error.port, error.reason))
-    }
-
-    static func unusable(_ what: String, _ host: String, _ port: Int, _ reason: String) -> String {
-        let problem = "The \(what) port \(host):\(port) cannot be used: \(reason)."
-        guard reason.contains("assign requested address") else {
-            return "\(problem) Choose another with --\(what)-listen, or stop the process that uses it."
-        }
-        return problem + " This machine has no such address: say which one it has with --\(what)-listen"
-            + (what == "peer" ? ", and where the other nodes reach it now with --peer-advertise." : ".")
     }
 }
 

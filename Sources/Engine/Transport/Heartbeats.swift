@@ -52,7 +52,7 @@ package final class Heartbeats: Sendable {
     package static let stall = Nanoseconds.seconds(5)
     private let oldestSync: @Sendable () -> UInt64
 
-    package struct PortTaken: Error { package var reason: String }
+    private struct NoAddress: Error, CustomStringConvertible { let description = "no such address" }
 
     /// - Parameters:
     ///   - interval: between two beats to each peer.
@@ -60,24 +60,22 @@ package final class Heartbeats: Sendable {
     package init(
         local: LocalPeer, peers: [PeerAddress], interval: Nanoseconds, oldestSync: @escaping @Sendable () -> UInt64,
         onStall: @escaping @Sendable () -> Void
-    ) throws(PortTaken) {
+    ) throws {
         self.local = local
         self.interval = interval
         self.slots = Mutex(peers.map { Slot($0.member.node) })
         self.oldestSync = oldestSync
         self.onStall = onStall
         let own = PeerAddress(member: local.member, host: local.listenHost, port: local.listenPort)
-        guard let address = own.numeric ?? own.lookedUp(isIPv6: local.isIPv6) else {
-            throw PortTaken(reason: "no such address")
-        }
+        guard let address = own.numeric ?? own.lookedUp(isIPv6: local.isIPv6) else { throw NoAddress() }
         let socket = Glibc.socket(
             local.isIPv6 ? AF_INET6 : AF_INET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        guard socket >= 0 else { throw PortTaken(reason: String(cString: strerror(errno))) }
+        guard socket >= 0 else { throw IOError(errnoCode: errno, reason: "socket") }
         self.socket = socket
         let code = address.withSockAddr { bind(socket, $0, socklen_t($1)) == 0 ? 0 : errno }
         guard code == 0 else {
             close(socket)
-            throw PortTaken(reason: String(cString: strerror(code)))
+            throw IOError(errnoCode: code, reason: "bind")
         }
     }
 

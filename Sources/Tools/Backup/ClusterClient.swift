@@ -41,14 +41,14 @@ package final class ClusterClient {
             return reply?.decoded(NodeStatus.self).map { ($0, known.address) }
         }
         // Shuffled, so that a second try may avoid the node that failed the first.
-        self.nodes = statuses.shuffled().sorted { $0.status.state == "up" && $1.status.state != "up" }.map {
+        self.nodes = statuses.shuffled().sorted { $0.status.state == .up && $1.status.state != .up }.map {
             Node(id: $0.status.id, redis: $0.address, listeners: $0.status.listeners ?? [:])
         }
     }
 
     func preferred() throws -> Node {
         guard let node = self.nodes.first else {
-            throw ClientError(description: self.view.distrust ?? "no node answers")
+            throw ClientError(description: self.view.distrust?.message ?? "no node answers")
         }
         return node
     }
@@ -79,13 +79,10 @@ package final class ClusterClient {
         let node = try node ?? self.preferred()
         let reply = ClusterView.ask(node.redis, request, as: self.access, patience: request.timeoutMilliseconds)
         if let response = reply?.decoded(type) { return response }
-        guard case .error(let text)? = reply else { throw ClientError(description: "node \(node.id) does not answer") }
-        let reason = String(text.drop { $0 != " " }.dropFirst())
-        if text.hasPrefix("ERR usage: KINTSUGI STATUS") {
-            throw BackupError("node \(node.id) is too old for backups: upgrade it")
-        }
-        if ["ERR", "NOPERM", "NOAUTH"].contains(where: { text.hasPrefix($0) }) { throw BackupError(reason) }
-        throw ClientError(description: reason)
+        guard let error = reply?.adminError else { throw ClientError(description: "node \(node.id) does not answer") }
+        if error.code == .unknownRequest { throw BackupError("node \(node.id) is too old for backups: upgrade it") }
+        if [.refused, .denied, .noLogin].contains(error.kind) { throw BackupError(error.message) }
+        throw ClientError(description: error.message, cause: error)
     }
 
     /// Nil until the cluster's first backup or schedule.

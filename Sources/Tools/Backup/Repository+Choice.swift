@@ -21,7 +21,7 @@ extension Repository {
 
     private static func holdsData(_ space: Manifest.Space, _ reader: SpaceReader) throws -> Bool {
         switch space.definition.kind {
-        case "cache":
+        case .cache:
             _ = try reader.record()
             var holdsData = false
             try RedisFile.forEach(reading: reader.next) { part in
@@ -31,9 +31,9 @@ extension Repository {
                 }
             }
             return holdsData
-        case "database": return space.bytes > Self.databasePageBytes
-        case "postgres": return try reader.read(space.bytes).firstRange(of: Array("TABLE DATA".utf8)) != nil
-        case "files":
+        case .database: return space.bytes > Self.databasePageBytes
+        case .postgres: return try reader.read(space.bytes).firstRange(of: Array("TABLE DATA".utf8)) != nil
+        case .files:
             _ = try reader.record()
             while try !reader.record().isEmpty { _ = try reader.record() }
             return try !reader.record().isEmpty

@@ -32,7 +32,7 @@ package struct RestoreSource {
         self.definition = space.definition
         self.prefix = Array((prefix ?? "").utf8)
         self.needsID = !space.isWhole && !isChosen
-        let isBucket = space.definition.kind == "files"
+        let isBucket = space.definition.kind == .files
         guard prefix == nil || isBucket else {
             throw BackupError("--prefix is for buckets, and '\(space.definition.name)' is none")
         }
@@ -72,13 +72,13 @@ package struct RestoreSource {
     /// Reads every byte that will be restored. Only a bucket outlasts damage.
     mutating func check(_ reader: SpaceReader) throws {
         switch self.definition.kind {
-        case "files": return try self.checkBucket(reader)
-        case "postgres":
+        case .files: return try self.checkBucket(reader)
+        case .postgres:
             let archive = try PostgresArchive { try reader.next()?[...] }
             // Earlier releases did not record it, and the space may have been upgraded just before its dump.
             self.definition.settings.postgresVersion = archive?.version ?? self.definition.settings.postgresVersion
             if archive == nil { self.warning = "\(self.name) is not compared: pg_dump's format is unknown" }
-        case "cache": try self.checkCache(reader)
+        case .cache: try self.checkCache(reader)
         default: break
         }
         while try reader.next() != nil {}
@@ -104,7 +104,7 @@ package struct RestoreSource {
     private mutating func checkCache(_ reader: SpaceReader) throws {
         let json = String(decoding: try reader.record(), as: UTF8.self)
         let policy = AdminJSON.decode([String: String].self, from: json)?[CacheSetting.policy.rawValue]
-        self.evicts = policy?.hasPrefix("allkeys") == true || policy?.hasPrefix("volatile") == true
+        self.evicts = policy.flatMap(EvictionPolicy.init)?.evictsKeys(withExpiry: true) == true
         guard self.isRenamed, self.space.definition.name == RestorePlan.defaultSpace else { return }
         try RedisFile.forEach(reading: reader.next) { part in
             guard case .value(let value) = part, value.database > 0 else { return }

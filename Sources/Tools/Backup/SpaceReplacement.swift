@@ -5,11 +5,6 @@ import Client
 /// Replaces live spaces, or adds a new one: builds them under temporary names, and swaps
 /// (docs/decisions/0054-restore-beside-and-swap.md).
 final class SpaceReplacement {
-    /// How a node says that it has created a space that does not serve, which includes one that was dropped at once.
-    private static let unreadyPhrases = [
-        "was created, but", "still waiting", "the primary did not answer", "the change was not confirmed",
-    ]
-
     private let orders: [SpaceRestorer.Order]
     private let restorer: SpaceRestorer
     /// The spaces that it may have created beside the live ones.
@@ -111,7 +106,7 @@ final class SpaceReplacement {
             self.temporaries.append(temporary.name)
             let space: SpaceInfo
             do { space = try self.restorer.createEmpty(temporary) } catch let error as ClientError {
-                if Self.unreadyPhrases.contains(where: { error.description.contains($0) }) { created = temporary.name }
+                if (error.cause as? AdminError)?.code == .unready { created = temporary.name }
                 throw error
             }
             created = space.name

@@ -116,14 +116,14 @@ final class SpaceRestorer {
     func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil) throws {
         let reader = try self.reader(of: order)
         switch space.kind {
-        case "cache":
+        case .cache:
             guard let number = space.number else { throw BackupError("the new cache has no number") }
             var contents = CacheContents(cluster: self.cluster, name: space.name, number: number)
             contents.room = memory
             try contents.restore(from: reader)
-        case "database": try DatabaseContents(cluster: self.cluster, name: space.name).restore(from: reader)
-        case "postgres": try PostgresContents(cluster: self.cluster, name: space.name).restore(from: reader)
-        case "files":
+        case .database: try DatabaseContents(cluster: self.cluster, name: space.name).restore(from: reader)
+        case .postgres: try PostgresContents(cluster: self.cluster, name: space.name).restore(from: reader)
+        case .files:
             try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source)
                 .fill(withAccessKeys: !order.source.isRenamed)
         default: throw BackupError("this program cannot restore the kind \(space.kind)")

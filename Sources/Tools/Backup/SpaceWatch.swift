@@ -32,7 +32,7 @@ final class SpaceWatch: Sendable {
     init(_ space: SpaceDefinition, access: Access) {
         self.name = space.name
         self.maxSilenceSeconds =
-            ["cache", "postgres"].contains(space.kind) ? Self.preparationSeconds : Self.silenceSeconds
+            [.cache, .postgres].contains(space.kind) ? Self.preparationSeconds : Self.silenceSeconds
         self.access = access
     }
 

@@ -46,7 +46,7 @@ package struct RestorePlan: Equatable {
         }
         for space in taken {
             if replaces, space.protected == true { throw BackupError(SpaceTable.refusal(ofProtected: space.name)) }
-            if merges, space.kind != "files" { throw BackupError("'\(space.name)' is not a bucket") }
+            if merges, space.kind != .files { throw BackupError("'\(space.name)' is not a bucket") }
             if !merges, let reason = incomplete[space.name] { throw BackupError(reason) }
         }
         let entangled = try Self.entangled(wanted, with: live)
@@ -58,7 +58,7 @@ package struct RestorePlan: Equatable {
                 continue
             }
             var space = self.fitted(original, nodes: nodes)
-            if space.kind == "cache" { space.settings.number = space.settings.number ?? predecessor?.number }
+            if space.kind == .cache { space.settings.number = space.settings.number ?? predecessor?.number }
             if space.name == Self.defaultSpace {
                 self.steps.append(.fillDefault(space))
             } else if entangled.contains(space.name) {
@@ -107,8 +107,8 @@ package struct RestorePlan: Equatable {
             space.settings.minCopies = nil
             self.warnings.append("\(space.name) loses min-copies \(least), which needs as many nodes")
         }
-        if nodes == 1, let strategy = space.settings.strategy, strategy != "consensus" {
-            space.settings.strategy = "consensus"
+        if nodes == 1, let strategy = space.settings.strategy, strategy != .consensus {
+            space.settings.strategy = .consensus
             space.settings.maxLag = nil
             self.warnings.append("\(space.name) gets the strategy consensus, because \(strategy) needs two nodes")
         }

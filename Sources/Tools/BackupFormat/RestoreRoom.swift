@@ -16,8 +16,8 @@ package struct RestoreRoom {
             self.names = names
             // A dump has no indexes, and an RDB file is more compact than memory.
             let largest = max(streamBytes, space.bytes ?? 0)
-            self.disk = space.kind == "postgres" ? largest : streamBytes
-            if space.kind == "cache", !evicts { self.memory = space.bytes ?? streamBytes }
+            self.disk = space.kind == .postgres ? largest : streamBytes
+            if space.kind == .cache, !evicts { self.memory = space.bytes ?? streamBytes }
         }
     }
 
@@ -55,7 +55,7 @@ package struct RestoreRoom {
 
     private static func share(of space: SpaceInfo, on node: Int) -> Double {
         // Every node has a bucket's names, but only some have its contents.
-        if space.kind == "files" { return min(1, Double(space.copies) / Double(max(1, space.nodes.count))) }
+        if space.kind == .files { return min(1, Double(space.copies) / Double(max(1, space.nodes.count))) }
         return Double(space.parts.count { $0.nodes.contains(node) }) / Double(space.parts.count)
     }
 
@@ -73,7 +73,7 @@ package struct RestoreRoom {
     /// - Parameter live: the space that is dropped first.
     package func fitsInPlace(_ need: Need, of live: SpaceInfo?) -> Bool {
         let size = Double(live?.bytes ?? 0)
-        let pinned = live?.kind == "cache" && live?.evictionPolicy == "noeviction" ? size : 0
+        let pinned = live?.kind == .cache && live?.evicts == false ? size : 0
         let memory = max(pinned, self.unpinnedMemory + pinned * Self.usableMemory)
         return Double(need.memory) <= memory && Double(need.disk) <= self.disk + size
     }

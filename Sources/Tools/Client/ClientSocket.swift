@@ -11,7 +11,13 @@ package struct ClientError: Error, Sendable, CustomStringConvertible {
     /// The same: the machine says that nobody listens there.
     package static let refused = "ECONNREFUSED"
 
-    package init(description: String, code: String? = nil) {
+    /// The node's `AdminError`, or the `FileError` of a send or receive.
+    package var cause: (any Error)?
+
+    package var isTimeout: Bool { (self.cause as? FileError)?.code == ETIMEDOUT }
+
+    package init(description: String, code: String? = nil, cause: (any Error)? = nil) {
+        self.cause = cause
         self.description = description
         self.code = code
     }
@@ -265,6 +271,7 @@ package final class ClientSocket {
     }
 
     private func failure(_ what: String, _ code: Int32) -> ClientError {
-        ClientError(description: "\(what): \(String(cString: strerror(code == EAGAIN ? ETIMEDOUT : code)))")
+        let error = FileError(call: what, path: "socket", code: code == EAGAIN ? ETIMEDOUT : code)
+        return ClientError(description: "\(what): \(error.reason)", cause: error)
     }
 }

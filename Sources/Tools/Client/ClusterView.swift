@@ -9,7 +9,7 @@ package struct ClusterView: Sendable {
     /// A node answered that it wants a password, or another one.
     package private(set) var wantsPassword = false
     /// Why a node and this program do not trust each other.
-    package private(set) var distrust: String?
+    package private(set) var distrust: AdminError?
 
     /// The nodes that did not answer the last call of `statuses`, and the reports that others had of them.
     package private(set) var silent: Set<Int> = []
@@ -30,14 +30,15 @@ package struct ClusterView: Sendable {
                 host: address.host, port: address.port, tls: access.tls, local: access.local,
                 timeoutMilliseconds: patience)
             if let login = access.login, case .error(let text) = try client.command(login) {
+                let error = AdminError(reply: text)
                 // It has closed the connection.
-                if text.hasPrefix(Self.wantsTLS) { return .error(text) }
+                if error.code == .needsTLS { return .error(text) }
                 // A node without a password would otherwise serve a user's refused login as the administrator.
-                if access.user != nil { return .error(text.hasPrefix("WRONGPASS") ? "NOAUTH \(text)" : text) }
+                if access.user != nil { return .error(error.kind == .wrongPassword ? "NOAUTH \(text)" : text) }
             }
             return try client.command(words)
         } catch {
-            return error.code == ClientError.tls ? .error("\(Self.distrustful)\(error)") : nil
+            return error.code == ClientError.tls ? .error("\(AdminError.Kind.untrusted.rawValue) \(error)") : nil
         }
     }
 
@@ -66,10 +67,6 @@ package struct ClusterView: Sendable {
             return error.code == ClientError.refused
         }
     }
-
-    private static let distrustful = "TLS "
-    /// How a node's refusal of plain text begins.
-    package static let wantsTLS = "ERR this node wants TLS"
 
     /// The same question to all, side by side.
     private static func sendToAll(
@@ -108,10 +105,10 @@ package struct ClusterView: Sendable {
             }
             if let report = self.relayed[id] {
                 statuses[at] = report.status
-            } else if statuses[at].state == "down", statuses.contains(where: { self.isWitness($0, of: id) }),
+            } else if statuses[at].state == .down, statuses.contains(where: { self.isWitness($0, of: id) }),
                 !self.hasEnded(id)
             {
-                statuses[at].state = "unknown"
+                statuses[at].state = .unknown
             }
         }
         let silent = self.silent
@@ -147,7 +144,7 @@ package struct ClusterView: Sendable {
                 }
                 self.silent.insert(known.id)
                 guard known.id != 0 else { continue }
-                found.append(NodeStatus(id: known.id, state: refusal == nil ? "down" : "refused", groups: []))
+                found.append(NodeStatus(id: known.id, state: refusal == nil ? .down : .refused, groups: []))
             }
         }
         ask(self.addresses, waiting: .forFirst)
@@ -185,23 +182,15 @@ package struct ClusterView: Sendable {
         return nil
     }
 
-    package enum Refusal {
-        case password
-        case distrust(String)
+    package mutating func note(_ refusal: AdminError) {
+        if refusal.kind == .noLogin { self.wantsPassword = true } else { self.distrust = refusal }
     }
 
-    package mutating func note(_ refusal: Refusal) {
-        switch refusal {
-        case .password: self.wantsPassword = true
-        case .distrust(let text): self.distrust = text
-        }
-    }
-
-    package static func refusal(_ reply: RedisReply?) -> Refusal? {
-        guard case .error(let text)? = reply else { return nil }
-        if text.hasPrefix("NOAUTH") { return .password }
-        if text.hasPrefix(Self.distrustful) { return .distrust(String(text.dropFirst(Self.distrustful.count))) }
-        return text.hasPrefix(Self.wantsTLS) ? .distrust("they want TLS, so give --tls-ca FILE") : nil
+    /// Nil unless the login or the handshake has failed.
+    package static func refusal(_ reply: RedisReply?) -> AdminError? {
+        guard let error = reply?.adminError else { return nil }
+        if error.kind == .noLogin || error.kind == .untrusted { return error }
+        return error.code == .needsTLS ? AdminError(.untrusted, "they want TLS, so give --tls-ca FILE") : nil
     }
 
     /// Of two that claim to lead, the one with the lower (era, term) has only not heard yet.
@@ -214,7 +203,7 @@ package struct ClusterView: Sendable {
         for at in statuses.indices {
             for group in statuses[at].groups.indices where statuses[at].groups[group].leads {
                 if statuses[at].groups[group].leadership < best[statuses[at].groups[group].group]! {
-                    statuses[at].groups[group].role = "follower"
+                    statuses[at].groups[group].role = .follower
                 }
             }
         }
@@ -231,6 +220,8 @@ extension NodeStatus.Group {
 }
 
 extension RedisReply {
+    package var adminError: AdminError? { if case .error(let text) = self { AdminError(reply: text) } else { nil } }
+
     /// Nil unless the reply is JSON of that type.
     package func decoded<Value: Decodable>(_ type: Value.Type) -> Value? {
         self.text.flatMap { AdminJSON.decode(type, from: $0) }

@@ -37,7 +37,7 @@ extension Overview {
             let sync = node.resources?.sync_p99_ms.map(duration)
             let disk = node.resources?.disk_free_bytes.map(size)
             rows.append([
-                "\(node.id)", node.state, "\(node.leads.count)", sync, disk, memory, scrub.state,
+                "\(node.id)", node.state.text, "\(node.leads.count)", sync, disk, memory, scrub.state.text,
                 scrub.open?.description,
             ])
         }
@@ -49,7 +49,7 @@ extension Overview {
         for space in self.spaces {
             let tolerates = space.failures_tolerated < 0 ? "unavailable" : counted(space.failures_tolerated, "failure")
             rows.append([
-                space.name, space.kind, space.strategy, space.leader?.description, size(space.bytes),
+                space.name, space.kind.text, space.strategy.text, space.leader?.description, size(space.bytes),
                 space.disk_bytes.map(size), tolerates,
             ])
         }

@@ -5,7 +5,7 @@ import Client
 package struct Overview: Encodable, Sendable {
     struct Node: Encodable, Sendable {
         var id: Int
-        var state: String
+        var state: NodeState
         var address: String
         var console: String?
         var leads: [String]
@@ -19,8 +19,8 @@ package struct Overview: Encodable, Sendable {
 
     struct Space: Encodable, Equatable, Sendable {
         var name: String
-        var kind: String
-        var strategy: String
+        var kind: KindName
+        var strategy: StrategyName
         var nodes: [Int]
         var leader: Int?
         var keys: Int?
@@ -91,7 +91,7 @@ package struct Overview: Encodable, Sendable {
         self.spaces = Self.spaces(of: own)
         self.archive = own.backups?.archive
         self.data = own.nodes.map { info in
-            current.first { $0.status.id == info.id }?.scrub ?? ScrubStatus(id: info.id, state: "unknown")
+            current.first { $0.status.id == info.id }?.scrub ?? ScrubStatus(id: info.id, state: .unknown)
         }
         self.load = Self.sum(current.map(\.load), time: time)
         let minutes = Dictionary(grouping: all.flatMap(\.last_hour).filter { $0.time > time - 3600 }, by: \.time)
@@ -138,11 +138,11 @@ extension Overview.Node {
         let isUp = own.status.peers?.first { $0.id == info.id }?.up ?? true
         let leads = own.spaces.flatMap(\.parts).filter { $0.leader == info.id }.map(\.name)
         self.init(
-            id: info.id, state: isUp || info.state == "joining" ? info.state : "down", address: info.peer, leads: leads)
+            id: info.id, state: isUp || info.state == .joining ? info.state : .down, address: info.peer, leads: leads)
         self.zone = info.zone
         if !isUp { self.silence_ms = own.silence_ms[info.id] }
         guard let report else { return }
-        if report.status.state != "up" { self.state = report.status.state }
+        if report.status.state != .up { self.state = report.status.state }
         self.behind_entries = report.status.groups.map { $0.commit - min($0.commit, $0.applied) }.max()
         if !report.isInferred { self.resources = report.resources }
         self.progress = report.progress

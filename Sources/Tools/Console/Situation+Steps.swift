@@ -23,13 +23,13 @@ extension Situation {
         if lockedOut.contains(self.own.status.id) { return [] }
         if self.isPartitioned { return [Self.checkNetwork(of: [self.own.status.id])] }
         let unreachable = (self.own.status.peers ?? []).filter { !$0.up && !lockedOut.contains($0.id) }.map(\.id)
-        let running = self.nodes(in: "cut-off").map(\.id).filter(unreachable.contains)
+        let running = self.nodes(in: .cutOff).map(\.id).filter(unreachable.contains)
         // Voters first. Of those, the one that was heard last has the least to catch up on.
         func rank(_ node: Overview.Node) -> (spare: Int, silence: Int, id: Int) {
             let votes = self.own.nodes.contains { $0.id == node.id && $0.spaces > 0 }
             return (votes ? 0 : 1, node.silence_ms ?? .max, node.id)
         }
-        var steps = self.nodes(in: "down").filter { !lockedOut.contains($0.id) }.sorted { rank($0) < rank($1) }.map {
+        var steps = self.nodes(in: .down).filter { !lockedOut.contains($0.id) }.sorted { rank($0) < rank($1) }.map {
             node in
             let risk = self.tolerance.isEmpty ? "" : " \(self.tolerance)"
             return Answer(
@@ -37,7 +37,7 @@ extension Situation {
             )
         }
         if self.isUnfounded, !steps.isEmpty {
-            let absent = self.nodes(in: "down").filter { !lockedOut.contains($0.id) }
+            let absent = self.nodes(in: .down).filter { !lockedOut.contains($0.id) }
             return absent.map {
                 Answer(
                     title: "Start node \($0.id)",
@@ -80,7 +80,7 @@ extension Situation {
     /// No node that is known of has ever seen an election, so there is no data to recover.
     private var isUnfounded: Bool {
         let groups = self.witnesses.flatMap(\.status.groups)
-        return self.own.status.state == "starting" && self.lostDisks.isEmpty && !groups.isEmpty
+        return self.own.status.state == .starting && self.lostDisks.isEmpty && !groups.isEmpty
             && groups.allSatisfy { $0.term == 0 && $0.commit == 0 }
     }
 

@@ -12,7 +12,7 @@ extension Situation {
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
-            unchecked: self.nodes(in: "up").filter { $0.resources == nil }.map(\.id),
+            unchecked: self.nodes(in: .up).filter { $0.resources == nil }.map(\.id),
             isLedgerChecked: self.knowsLedger, isFenced: self.own.backups?.is_fenced == true)
     }
 
@@ -21,12 +21,12 @@ extension Situation {
     /// A node that the others refuse, which no waiting will change.
     struct Lockout {
         var node: Int
-        var reason: String
+        var reason: PeerRefusal
     }
 
     /// Both ends know of a refusal. The one without a majority is the one that is out.
     var lockouts: [Lockout] {
-        var reasons: [Int: String] = [:]
+        var reasons: [Int: PeerRefusal] = [:]
         for report in self.witnesses where report.has_majority {
             for peer in report.status.peers ?? [] { reasons[peer.id] = reasons[peer.id] ?? peer.refusal }
         }
@@ -37,8 +37,7 @@ extension Situation {
     }
 
     private static func finding(_ lockout: Lockout) -> Finding {
-        // The words of `HandshakeRefusal.otherCluster`, which reach the reports as text.
-        guard !lockout.reason.hasSuffix("another cluster") else {
+        guard lockout.reason != .otherCluster else {
             return Finding(
                 "node \(lockout.node) cannot join: \(lockout.reason), as its seed is from another `kintsugi init`",
                 remedy: Answer(
@@ -63,11 +62,11 @@ extension Situation {
             return lockedOut.contains(me) ? [] : [Finding("node \(me) is partitioned from the majority")]
         }
         // Such a node is out of its in-sync sets, but no repair is under way.
-        let slow = self.reports.filter { $0.status.is_disk_slow == true && $0.status.state == "recovering" }.map(
+        let slow = self.reports.filter { $0.status.is_disk_slow == true && $0.status.state == .recovering }.map(
             \.status.id)
-        let states: KeyValuePairs = [
-            "down": "down", "cut-off": "partitioned", "sick": "unable to write to disk", "recovering": "being repaired",
-            "starting": "starting", "joining": "joining",
+        let states: KeyValuePairs<NodeState, String> = [
+            .down: "down", .cutOff: "partitioned", .sick: "unable to write to disk", .recovering: "being repaired",
+            .starting: "starting", .joining: "joining",
         ]
         return states.compactMap { state, words in
             let ids = self.nodes(in: state).map(\.id).filter { !lockedOut.contains($0) && !slow.contains($0) }
@@ -78,7 +77,7 @@ extension Situation {
     /// What nodes that are up do not serve, although others do.
     private var findingsOnService: [Finding] {
         let unserved = self.unserved
-        return self.reports.filter { $0.status.state == "up" }.compactMap { report in
+        return self.reports.filter { $0.status.state == .up }.compactMap { report in
             let node = report.status.id
             if let reason = report.not_ready { return Finding("node \(node) is not serving: \(reason)") }
             let names = report.unservedSpaces.filter { !unserved.contains($0) }
@@ -105,7 +104,7 @@ extension Situation {
     /// Only the receiver knows of these.
     private var findingsOnClones: [Finding] {
         self.reports.compactMap { report in
-            guard let progress = report.progress, progress.unit == "bytes",
+            guard let progress = report.progress, progress.unit == .bytes,
                 !self.catchUps.contains(where: { $0.node == report.status.id })
             else { return nil }
             let evidence =
@@ -128,10 +127,10 @@ extension Situation {
         if let advice = status.rolled_back {
             add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).")
         }
-        if status.state == "sick" {
-            let adjectives = ["disk full": "full", "stuck disk": "stuck", "read-only": "read-only"]
+        if status.state == .sick {
+            let adjectives: [DiskState?: String] = [.full: "full", .stuck: "stuck", .readOnly: "read-only"]
             add(
-                "the disk of \(node) is \(adjectives[status.disk ?? ""] ?? "failing")", "Fix the disk of",
+                "the disk of \(node) is \(adjectives[status.disk] ?? "failing")", "Fix the disk of",
                 "The node resumes by itself.")
         } else if let free = report.resources.disk_free_bytes, free < report.resources.disk_margin_bytes ?? 0 {
             add(
@@ -237,7 +236,7 @@ extension Situation {
             findings.append(
                 Finding("the space \(space.name) is being upgraded to PostgreSQL \(upgrade.to)", remedy: remedy))
         }
-        for copy in space.postgres?.copies ?? [] where copy.state != "down" {
+        for copy in space.postgres?.copies ?? [] where copy.state != .down {
             guard let problem = copy.problem else { continue }
             let subject = "the copy of \(space.name) on node \(copy.node)"
             let remedy = Answer(

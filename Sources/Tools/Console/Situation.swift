@@ -48,7 +48,7 @@ struct Situation {
 
     var quarantined: Int { self.own.quarantined_writes ?? 0 }
 
-    func nodes(in states: String...) -> [Overview.Node] { self.nodes.filter { states.contains($0.state) } }
+    func nodes(in states: NodeState...) -> [Overview.Node] { self.nodes.filter { states.contains($0.state) } }
 
     func summary(with verdict: Verdict) -> Summary {
         let steps = self.steps(for: verdict)
@@ -122,8 +122,8 @@ struct Situation {
         }
         // No node timed a failover that happened while all were down.
         let mayHaveLost =
-            !self.nodes(in: "down").isEmpty && self.incidents.contains { $0.cause == "all down" }
-            && self.own.spaces.contains { $0.strategy == "primary-backup" }
+            !self.nodes(in: .down).isEmpty && self.incidents.contains { $0.cause == "all down" }
+            && self.own.spaces.contains { $0.strategy == .primaryBackup }
         let scope = failovers.contains { $0.space_dropped == true } ? " of a space that still exists" : ""
         return self.own.has_majority && self.unserved.isEmpty && !mayHaveLost
             ? Answer(title: "Nothing", detail: "No listed incident lost an acknowledged write\(scope).")
@@ -146,7 +146,7 @@ struct Situation {
             let progress = node.progress
         {
             let amount =
-                progress.unit == "bytes"
+                progress.unit == .bytes
                 ? "\(size(progress.done)) of \(size(progress.total))"
                 : "\(progress.done) of \(progress.total) \(progress.unit)"
             return Answer(
@@ -155,16 +155,16 @@ struct Situation {
                 detail: "Node \(node.id) has \(amount).",
                 progress: Double(progress.done) / Double(max(1, progress.total)))
         }
-        if !self.lostDisks.isEmpty, self.nodes(in: "down").isEmpty {
+        if !self.lostDisks.isEmpty, self.nodes(in: .down).isEmpty {
             return Answer(title: "Not automatic", detail: "Too few nodes have their disks.")
         }
-        let awaited = self.nodes(in: "down", "cut-off", "sick").map(\.id).filter {
+        let awaited = self.nodes(in: .down, .cutOff, .sick).map(\.id).filter {
             self.own.has_majority || ($0 == self.own.status.id) == self.isPartitioned
         }
         if !awaited.isEmpty {
             return Answer(title: "Waiting for \(named(awaited))", detail: "The repair then starts automatically.")
         }
-        if self.open.isEmpty, self.nodes(in: "recovering", "starting", "joining").isEmpty {
+        if self.open.isEmpty, self.nodes(in: .recovering, .starting, .joining).isEmpty {
             return Answer(title: "None needed", detail: "No incident is open.")
         }
         return Answer(title: "In progress", detail: "Not every node is in full service yet.")

@@ -13,12 +13,12 @@ struct SyncProbe {
 
     mutating func answer(_ readiness: Probe, _ report: NodeReport?, now: UInt64) -> Probe {
         guard readiness.ok, let report, !self.hasCounted else { return readiness }
-        let state = report.nodes.first { $0.id == report.status.id }?.state ?? "joining"
-        let isMember = state != "joining" && !report.new_disks.contains(report.status.id)
-        self.hasCounted = isMember && !["starting", "recovering"].contains(state)
+        let state = report.nodes.first { $0.id == report.status.id }?.state ?? .joining
+        let isMember = state != .joining && !report.new_disks.contains(report.status.id)
+        self.hasCounted = isMember && ![.starting, .recovering].contains(state)
         // Nobody can catch up with a space that is down.
         let leaderless = report.spaces.flatMap { $0.shards ?? [$0] }.filter { $0.leader == nil }.map(\.name)
-        let isCopying = report.status.groups.contains { $0.role == "learner" && !leaderless.contains($0.group) }
+        let isCopying = report.status.groups.contains { $0.role == .learner && !leaderless.contains($0.group) }
         self.leaderlessSince = isMember && !isCopying && !leaderless.isEmpty ? self.leaderlessSince ?? now : nil
         if self.hasCounted || now - (self.leaderlessSince ?? now) >= Self.patience { return readiness }
         var probe = readiness

@@ -46,7 +46,7 @@ extension LocalCluster {
         try waitFor("all nodes to be up") {
             var view = ClusterView(self)
             let statuses = view.statuses()
-            let isWhole = statuses.allSatisfy { $0.state == "up" && !$0.groups.contains { $0.role == "learner" } }
+            let isWhole = statuses.allSatisfy { $0.state == .up && !$0.groups.contains { $0.role == .learner } }
             return isWhole ? ClusterView.leader(of: space, in: statuses) : nil
         }
     }

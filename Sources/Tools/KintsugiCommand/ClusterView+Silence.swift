@@ -12,16 +12,16 @@ extension ClusterView {
     /// Looks at the address once more, if there is only one.
     var silence: CommandFailure {
         func failure(_ message: String) -> CommandFailure { CommandFailure(code: 69, message: message) }
-        if let distrust, self.access.tls == nil || distrust.contains("certificate") {
+        if let distrust, self.access.tls == nil || distrust.code == .badCertificate {
             let advice = "On a node, `kintsugi ca` prints the cluster's current authority."
-            return failure("Cannot connect to the nodes: \(distrust). \(advice)")
+            return failure("Cannot connect to the nodes: \(distrust.message). \(advice)")
         }
         if self.wantsPassword {
             return failure(
                 "The password is missing or wrong: give it with --password-file FILE, and a user's with --user NAME.")
         }
         if self.addresses.count == 1, let cause = self.cause(at: self.addresses[0].address) { return failure(cause) }
-        return self.distrust.map { failure("Cannot connect to the nodes: \($0).") } ?? nobodyAnswers
+        return self.distrust.map { failure("Cannot connect to the nodes: \($0.message).") } ?? nobodyAnswers
     }
 
     private func cause(at address: HostPort) -> String? {
@@ -42,22 +42,22 @@ extension ClusterView {
         }
         let reply: RedisReply
         do { reply = try client.command("KINTSUGI", "STATUS") } catch {
-            guard error.description.hasSuffix("timed out") else {
+            guard error.isTimeout else {
                 return
                     "\(address.text) does not speak the Redis protocol, so it is the wrong port. \(Self.redisPortAdvice)"
             }
             return "\(head): it takes connections, but does not reply. Ask another node with --connect HOST:PORT."
         }
-        if case .error(let text) = reply {
-            if let stranger = Self.stranger(at: address, saying: text) { return stranger.message }
-            if text.hasPrefix(Self.wantsTLS) { return nil }
+        if let error = reply.adminError {
+            if let stranger = Self.stranger(at: address, saying: error) { return stranger.message }
+            if error.code == .needsTLS { return nil }
         }
         return self.access.tls == nil ? nil : "The node at \(address.text) does not speak TLS: leave out --tls-ca."
     }
 
     /// If the error is that of another Redis server, or of a Sentinel port.
-    static func stranger(at address: HostPort, saying error: String) -> CommandFailure? {
-        guard error.lowercased().hasPrefix("err unknown command") else { return nil }
+    static func stranger(at address: HostPort, saying error: AdminError) -> CommandFailure? {
+        guard error.code == .notANode else { return nil }
         return CommandFailure(
             code: 1, message: "\(address.text) is another Redis server, or a Sentinel port. \(Self.redisPortAdvice)")
     }
@@ -71,6 +71,14 @@ extension ClusterView {
             --connect takes HOST:PORT, not a URL: write --connect \(example ?? "HOST:7001"). Give the login with --user and \
             --password-file, and for TLS the authority with --tls-ca.
             """
+    }
+}
+
+extension CommandFailure {
+    init(_ error: AdminError) {
+        let sentence = error.message.prefix(1).uppercased() + error.message.dropFirst() + "."
+        self.init(code: error.kind == .timedOut ? 75 : 1, message: sentence)
+        self.cause = error
     }
 }
 

@@ -146,7 +146,7 @@ extension ClusterView {
         var failure: CommandFailure?
         for isComplete in [false, true] {
             // All nodes of a directory may have been replaced by such that are elsewhere.
-            let gone = isComplete ? self.statuses().filter { $0.state == "down" }.map(\.id) : []
+            let gone = isComplete ? self.statuses().filter { $0.state == .down }.map(\.id) : []
             if isComplete, self.answering.isEmpty, self.distrust == nil, !self.wantsPassword { break }
             let candidates = self.addresses.filter { !gone.contains($0.id) && ($0.id == 0 || $0.id != excluded) }
             for (node, address) in candidates where !asked.contains(node) {
@@ -159,8 +159,8 @@ extension ClusterView {
                     self.note(refusal)
                     throw self.silence
                 }
-                if case .error(let text)? = reply {
-                    let refusal = Self.stranger(at: address, saying: text) ?? CommandFailure(refusal: text)
+                if let error = reply?.adminError {
+                    let refusal = Self.stranger(at: address, saying: error) ?? CommandFailure(error)
                     guard refusal.code == 75, isListing else { throw refusal }
                     failure = refusal
                     continue

@@ -72,7 +72,7 @@ package final class TemporaryNode {
     /// Why its spaces may not be exactly what was asked for, as phrases.
     package func caveats() -> [String] {
         self.past.caveats
-            + self.definitions.filter { $0.kind == "postgres" }.compactMap { space in
+            + self.definitions.filter { $0.kind == .postgres }.compactMap { space in
                 let names = (try? self.connect().unloggedTables(in: space.name)) ?? ["any that it has"]
                 return names.isEmpty
                     ? nil

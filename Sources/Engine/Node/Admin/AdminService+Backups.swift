@@ -79,7 +79,8 @@ extension AdminService {
     }
 
     private func definition(of space: Space) -> SpaceDefinition {
-        var definition = SpaceDefinition(name: space.name, kind: "\(space.kind)", settings: self.settings(of: space))
+        var definition = SpaceDefinition(
+            name: space.name, kind: KindName("\(space.kind)"), settings: self.settings(of: space))
         definition.settings.maxDisk = space.diskQuota
         if space.reads.mode == .lease { definition.settings.reads = space.reads.mode.name }
         if space.isProtected { definition.isProtected = true }
@@ -91,7 +92,7 @@ extension AdminService {
         if space.rules.isSupervised, let settings = self.node.supervisor?.settings(of: space.group.id) {
             return settings
         }
-        var settings = SpaceSettings(strategy: space.strategy.name, maxMemory: space.quota)
+        var settings = SpaceSettings(strategy: StrategyName(space.strategy.name), maxMemory: space.quota)
         settings.number = space.number.map { Int($0) }
         settings.copies = space.placement == nil ? self.spread(of: space)?.copies : Int(space.copies)
         if space.shard != nil { settings.shards = self.core.table.parts(of: space).count }

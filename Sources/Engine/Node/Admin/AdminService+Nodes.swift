@@ -24,18 +24,18 @@ extension AdminService {
         let voters = self.core.nodes.map(\.node)
         let rows = self.core.roles.map { node, votes, follows, leads -> NodeInfo in
             let isUp = node.node == self.node.identity.node || up.contains(node.node)
-            let state =
+            let state: NodeState =
                 switch node.part {
-                case .leaving: "draining"
-                case .drained where votes > 0: "draining"
+                case .leaving: .draining
+                case .drained where votes > 0: .draining
                 case .member where votes == 0 && (spaces > 0 || !voters.contains(node.node)),
                     .spare where follows < spaces:
-                    "joining"
-                case _ where !isUp: "down"
-                case _ where !self.core.contents.hasContents(node.node): "recovering"
-                case .drained: "drained"
-                case .spare: "spare"
-                case .member: node.node == self.node.identity.node ? self.state : "up"
+                    .joining
+                case _ where !isUp: .down
+                case _ where !self.core.contents.hasContents(node.node): .recovering
+                case .drained: .drained
+                case .spare: .spare
+                case .member: node.node == self.node.identity.node ? self.state : .up
                 }
             let peer = self.node.nodes.nodes.first { $0.node == node.node }.map { "\($0.host):\($0.port)" } ?? ""
             let version =

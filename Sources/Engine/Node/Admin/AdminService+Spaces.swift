@@ -21,7 +21,7 @@ extension AdminService {
                 }
             }
         }
-        if case .create(_, let kind?, let settings) = request, SpaceKind(name: kind)?.rules.holdsKeys != true,
+        if case .create(_, let kind?, let settings) = request, SpaceKind(name: kind.text)?.rules.holdsKeys != true,
             settings.shards != nil
         {
             return completion(.failure(.refused("only caches have shards")))
@@ -85,7 +85,7 @@ extension AdminService {
             self.alter(change, until: Clock.monotonic + Self.patienceForCopies) { setLimits(settings, after: $0) }
         case .create(let name, let kind, let settings):
             guard let chosen = SpaceTable.Change(name, settings),
-                let kind = SpaceKind(name: kind ?? "\(SpaceKind.standard)")
+                let kind = SpaceKind(name: kind?.text ?? "\(SpaceKind.standard)")
             else { return completion(.failure(SpaceRequest.usage)) }
             var wish = self.node.wish(name, kind)
             wish.strategy = chosen.strategy ?? wish.strategy
@@ -198,10 +198,11 @@ extension AdminService {
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled
         let holders = space.placement?.holders ?? nodes
         let asked = SpaceInfo.Desired(
-            strategy: space.strategy.name, copies: space.placement == nil ? copies : Int(space.copies))
+            strategy: StrategyName(space.strategy.name), copies: space.placement == nil ? copies : Int(space.copies))
         var info = SpaceInfo(
-            name: space.name, kind: "\(space.kind)", number: space.number.map { Int($0) },
-            strategy: status.strategy.name, copies: copies, min_copies: needed, nodes: holders.map(\.number),
+            name: space.name, kind: KindName("\(space.kind)"), number: space.number.map { Int($0) },
+            strategy: StrategyName(status.strategy.name), copies: copies, min_copies: needed,
+            nodes: holders.map(\.number),
             wanted: nodes.map(\.number), leader: status.leader?.number,
             keys: space.rules.holdsKeys ? status.size?.keys : nil, bytes: status.size?.bytes ?? 0,
             survives: max(0, margin(without: [])), settled: space.placement?.isSettled ?? true,
@@ -275,7 +276,7 @@ extension SpaceInfo {
     fileprivate func lacksServers(without lost: [Int]) -> Bool {
         guard let postgres else { return false }
         let serving = postgres.copies.count {
-            ["primary", "standby"].contains($0.state) && $0.problem == nil && !lost.contains($0.node)
+            [.primary, .standby].contains($0.state) && $0.problem == nil && !lost.contains($0.node)
         }
         return serving < self.min_copies
     }
@@ -285,7 +286,7 @@ extension SpaceTable.Change {
     /// Returns nil if a setting is out of range.
     fileprivate init?(_ name: String, _ settings: SpaceSettings) {
         let counts = [settings.copies, settings.minCopies].compactMap { $0 }
-        let strategy = settings.strategy.flatMap { Strategy(name: $0) }
+        let strategy = settings.strategy.flatMap { Strategy(name: $0.text) }
         guard counts.allSatisfy({ (1...255).contains($0) }), settings.strategy == nil || strategy != nil,
             (settings.maxLag?.milliseconds ?? 0) < 1 << 40
         else { return nil }

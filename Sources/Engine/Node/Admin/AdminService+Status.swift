@@ -16,7 +16,7 @@ extension AdminService {
                 group: names[group.id] ?? "\(group.id)", role: group.roleName, era: group.term.era,
                 term: group.term.numberInEra, commit: group.commit, applied: group.applied)
             if let space = self.core.book.supervision(of: group.id) {
-                status.role = space.isServing && space.primary == node.identity.node ? "primary" : "follower"
+                status.role = space.isServing && space.primary == node.identity.node ? .primary : .follower
                 status.term = space.term.numberInEra
             }
             return status
@@ -25,7 +25,9 @@ extension AdminService {
             var status = NodeStatus.Peer(
                 id: peer.node.number, redis: self.redisAddress(of: peer.node), up: peer.isUp,
                 encrypted: node.transport.isEncrypted(peer.node))
-            status.refusal = node.transport.lastingRefusal(of: peer.node)?.description
+            status.refusal = node.transport.lastingRefusal(of: peer.node).map {
+                $0 == .otherCluster ? .otherCluster : PeerRefusal($0.description)
+            }
             status.lacks_udp = peer.isUp ? node.monitoring.lacksDatagrams[peer.node] : nil
             status.catch_up = self.core.bulk.catchUp(of: peer.node).map {
                 NodeStatus.CatchUp(
@@ -39,7 +41,7 @@ extension AdminService {
         for port in node.ports where port.audience != .clientsAndOperators {
             listeners[port.name] = "\(port.host):\(port.port)"
         }
-        let disk = self.diskFault?.text ?? "well"
+        let disk = self.diskFault.map { DiskState($0.text) } ?? .well
         let chunks = NodeStatus.Chunks(
             missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
         let unserved = node.hasServed ? self.core.outages.unservedSpaces : spaces
@@ -64,14 +66,14 @@ extension AdminService {
     }
 
     /// This node's, in a word.
-    var state: String {
-        if self.diskFault != nil { return "sick" }
+    var state: NodeState {
+        if self.diskFault != nil { return .sick }
         if self.node.hasServed, !self.core.reachesMajority || self.core.outages.outage.lacksMajority {
-            return "cut-off"
+            return .cutOff
         }
-        if self.core.groupStatus.contains(where: \.isRecovering) { return "recovering" }
-        if self.node.hasServed, !self.core.book.hasSupervisedCopies(self.node.identity.node) { return "recovering" }
-        return self.node.hasServed && self.core.reporter.isReadyForOthers ? "up" : "starting"
+        if self.core.groupStatus.contains(where: \.isRecovering) { return .recovering }
+        if self.node.hasServed, !self.core.book.hasSupervisedCopies(self.node.identity.node) { return .recovering }
+        return self.node.hasServed && self.core.reporter.isReadyForOthers ? .up : .starting
     }
 
     /// Empty if unknown.
@@ -89,7 +91,7 @@ extension AdminService {
         func date(_ time: UInt64) -> String {
             timestamp(WallTime(nanoseconds: wall.nanoseconds - min(wall.nanoseconds, age(time))))
         }
-        let state = progress.running != nil ? "running" : progress.interval > 0 ? "waiting" : "off"
+        let state: ScrubberState = progress.running != nil ? .running : progress.interval > 0 ? .waiting : .off
         let shown = progress.running ?? progress.last
         let last = progress.last.map {
             ScrubStatus.Pass(
@@ -110,15 +112,15 @@ extension AdminService {
 }
 
 extension GroupStatus {
-    fileprivate var roleName: String {
+    fileprivate var roleName: GroupRole {
         switch (self.strategy, self.role) {
-        case (_, .learner): "learner"
-        case (.consensus, .leader): "leader"
-        case (.consensus, .follower): "follower"
-        case (_, .preCandidate), (_, .candidate): "candidate"
-        case (.inSync, .leader), (.primaryBackup, .leader): "primary"
-        case (.inSync, .follower): "in-sync"
-        case (.primaryBackup, .follower): "backup"
+        case (_, .learner): .learner
+        case (.consensus, .leader): .leader
+        case (.consensus, .follower): .follower
+        case (_, .preCandidate), (_, .candidate): .candidate
+        case (.inSync, .leader), (.primaryBackup, .leader): .primary
+        case (.inSync, .follower): .inSync
+        case (.primaryBackup, .follower): .backup
         }
     }
 }

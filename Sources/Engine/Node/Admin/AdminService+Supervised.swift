@@ -13,7 +13,7 @@ extension AdminService {
         switch request {
         case .list, .find, .drop, .forceDrop, .swap, .protect, .skip: return false
         case .create(let name, let kind, let settings):
-            guard let kind = kind.flatMap(SpaceKind.init(name:)), kind.rules.isSupervised else {
+            guard let kind = kind.flatMap({ SpaceKind(name: $0.text) }), kind.rules.isSupervised else {
                 return Self.refusePostgresOptions(settings, completion)
             }
             self.create(name, kind, settings, with: supervisor, completion)

@@ -56,7 +56,7 @@ package struct Specification: Codable, Equatable, Sendable {
         guard change.maxMemory == nil, change.maxMemoryPolicy == nil else {
             throw .refused("a space of kind postgres has no quota and does not evict")
         }
-        changed.strategyName = change.strategy ?? self.strategyName
+        changed.strategyName = change.strategy?.text ?? self.strategyName
         changed.copies = change.copies ?? self.copies
         changed.minCopies = change.minCopies ?? self.minCopies
         changed.maxLagBytes = change.maxLag?.bytes ?? self.maxLagBytes

@@ -80,7 +80,7 @@ struct BaseJob {
     private func saveOrGiveUp(_ chain: Chain, to backup: BackupWriter, _ chunks: Chunks) throws {
         let source = chain.source
         let definition = SpaceDefinition(
-            name: source.partName, kind: source.kind.map { "\($0)" } ?? "", settings: SpaceSettings())
+            name: source.partName, kind: KindName(source.kind.map { "\($0)" } ?? ""), settings: SpaceSettings())
         var pace = Pace(bytesPerSecond: self.context.schedule.max_rate)
         func advance(by bytes: Int) throws {
             guard !self.context.isCancelled else { throw BackupScheduler.cancellation }

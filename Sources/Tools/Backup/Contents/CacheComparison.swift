@@ -1,5 +1,6 @@
 import Cache
 import Client
+package import Replication
 
 /// Reads back what a cache holds of a file, and finds the parts that differ.
 struct CacheComparison {
@@ -122,8 +123,7 @@ struct CacheComparison {
             let reply = try self.connection.run(CacheConnection.commands("CONFIG GET \(CacheSetting.policy.rawValue)"))
             self.policy = reply[0].words.last.flatMap { $0 }.map { String(decoding: $0, as: UTF8.self) }
         }
-        guard let policy else { return false }
-        return policy.hasPrefix("allkeys-") || policy.hasPrefix("volatile-") && hasExpiry
+        return self.policy.flatMap(EvictionPolicy.init)?.evictsKeys(withExpiry: hasExpiry) == true
     }
 
     private static func milliseconds(in time: RedisReply) throws(ClientError) -> UInt64 {
@@ -144,5 +144,11 @@ extension RedisReply {
         case .null, .error: [nil]
         case .array(let elements): elements.flatMap(\.words)
         }
+    }
+}
+
+extension EvictionPolicy {
+    package func evictsKeys(withExpiry: Bool) -> Bool {
+        withExpiry ? self != .noEviction : [.allKeysLRU, .allKeysLFU, .allKeysRandom].contains(self)
     }
 }

@@ -13,10 +13,10 @@ protocol SpaceContents {
 extension ClusterClient {
     func contents(of space: SpaceDefinition) throws -> any SpaceContents {
         switch space.kind {
-        case "cache": return CacheContents(cluster: self, name: space.name, number: space.settings.number ?? 0)
-        case "database": return DatabaseContents(cluster: self, name: space.name)
-        case "postgres": return PostgresContents(cluster: self, name: space.name)
-        case "files": return BucketContents(cluster: self, name: space.name)
+        case .cache: return CacheContents(cluster: self, name: space.name, number: space.settings.number ?? 0)
+        case .database: return DatabaseContents(cluster: self, name: space.name)
+        case .postgres: return PostgresContents(cluster: self, name: space.name)
+        case .files: return BucketContents(cluster: self, name: space.name)
         default:
             throw BackupError("this program can neither back up nor restore '\(space.name)', of the kind \(space.kind)")
         }

@@ -65,7 +65,7 @@ extension LocalCluster {
         _ = try waitFor("the replacement of node \(lost) to begin") { try self.ask(.node(change), of: other) }
         try waitUntil("node \(spare) to replace node \(lost)") {
             let nodes = try self.ask(.node(.list), of: other).decoded(NodeList.self)?.nodes
-            return nodes?.allSatisfy { $0.id != lost && $0.state == "up" } ?? false
+            return nodes?.allSatisfy { $0.id != lost && $0.state == .up } ?? false
         }
         try withLocalCluster { try LocalCluster.forget(lost, in: self.directory) }
         self.nodes.removeAll { $0.id == lost }

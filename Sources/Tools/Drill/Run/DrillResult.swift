@@ -1,3 +1,4 @@
+import AdminAPI
 import Console
 import FoundationEssentials
 import Terminal
@@ -7,7 +8,7 @@ package struct DrillResult: Encodable {
     struct Space: Encodable {
         var name: String
         var client: String
-        var strategy: String
+        var strategy: StrategyName
         var acknowledged = 0
         var lost = 0
         var doubled = 0
@@ -16,7 +17,7 @@ package struct DrillResult: Encodable {
         var declared_lost = 0
 
         var failures: [String] {
-            let allowed = self.strategy == "primary-backup" ? self.declared_lost : 0
+            let allowed = self.strategy == .primaryBackup ? self.declared_lost : 0
             var failures: [String] = []
             if self.acknowledged == 0 { failures.append("no write was acknowledged") }
             if self.lost > allowed { failures.append("\(self.lost) writes were lost, and \(allowed) may be") }

@@ -84,14 +84,14 @@ package final class DrillRun {
     /// writes the ledger counts.
     private func createSpaces() throws -> [Writer.Plan] {
         var plans: [Writer.Plan] = []
-        let stock = self.usesPostgres ? [("postgres", "postgres")] : []
-        for (client, kind) in [("redis", "cache"), ("postgres", "database"), ("s3", "files")] + stock {
-            for strategy in ["consensus", "in-sync", "primary-backup"]
-            where strategy != "primary-backup" || kind == "cache" || kind == "database" {
-                let name = "\(kind == "postgres" ? "stock" : client)-\(strategy)"
+        let stock = self.usesPostgres ? [("postgres", KindName.postgres)] : []
+        for (client, kind) in [("redis", KindName.cache), ("postgres", .database), ("s3", .files)] + stock {
+            for strategy in [StrategyName.consensus, .inSync, .primaryBackup]
+            where strategy != .primaryBackup || kind == .cache || kind == .database {
+                let name = "\(kind == .postgres ? "stock" : client)-\(strategy)"
                 let space = try waitFor("the space \(name)") { try self.create(name, kind: kind, strategy: strategy) }
                 let plan = Writer.Plan(
-                    space: space, pauseMilliseconds: kind == "cache" ? 30 : 200, writesPerRead: 5, readsElsewhere: true)
+                    space: space, pauseMilliseconds: kind == .cache ? 30 : 200, writesPerRead: 5, readsElsewhere: true)
                 plans += Array(repeating: plan, count: Workload.places)
                 self.result.spaces.append(DrillResult.Space(name: name, client: client, strategy: strategy))
             }
@@ -100,7 +100,7 @@ package final class DrillRun {
     }
 
     /// Returns nil until the space is listed.
-    private func create(_ name: String, kind: String, strategy: String) throws -> ListSpace? {
+    private func create(_ name: String, kind: KindName, strategy: StrategyName) throws -> ListSpace? {
         let spaces = try self.cluster.ask(.space(.list), of: 1).decoded(SpaceList.self)?.spaces
         guard let space = spaces?.first(where: { $0.name == name }) else {
             let settings = SpaceSettings(strategy: strategy, copies: Workload.places)
@@ -108,8 +108,8 @@ package final class DrillRun {
             return nil
         }
         if let number = space.number { return .cache(number: number) }
-        if kind == "postgres", space.leader == nil || space.settled != true { return nil }
-        if kind == "database" || kind == "postgres" {
+        if kind == .postgres, space.leader == nil || space.settled != true { return nil }
+        if kind == .database || kind == .postgres {
             try SQLLists(self.cluster.node(1), database: name).createTable()
             return .database(name: name)
         }

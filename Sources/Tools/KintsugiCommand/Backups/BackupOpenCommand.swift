@@ -27,7 +27,7 @@ extension BackupCommand {
         private struct Opened: Encodable {
             struct Space: Encodable {
                 var name: String
-                var kind: String
+                var kind: KindName
                 var time: String
                 var url: String
             }
@@ -79,9 +79,9 @@ extension BackupCommand {
 
         private static func url(of space: SpaceDefinition, at node: TemporaryNode) -> String {
             switch space.kind {
-            case "cache":
+            case .cache:
                 "redis://default:\(node.password)@\(node.addresses["redis"] ?? "")/\(space.settings.number ?? 0)"
-            case "files": "http://\(node.addresses["s3"] ?? "")"
+            case .files: "http://\(node.addresses["s3"] ?? "")"
             default: "postgresql://default:\(node.password)@\(node.addresses["postgres"] ?? "")/\(space.name)"
             }
         }
@@ -90,8 +90,8 @@ extension BackupCommand {
             let spaces = opened.spaces.map { space in
                 let command =
                     switch space.kind {
-                    case "cache": "redis-cli -u \(space.url)"
-                    case "files":
+                    case .cache: "redis-cli -u \(space.url)"
+                    case .files:
                         "AWS_ACCESS_KEY_ID=\(opened.access_key) AWS_SECRET_ACCESS_KEY=\(opened.secret_key) "
                             + "aws --endpoint-url \(space.url) s3 ls s3://\(space.name)"
                     default: "psql \(space.url)"

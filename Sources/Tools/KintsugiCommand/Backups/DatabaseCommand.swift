@@ -175,7 +175,7 @@ private struct DatabaseServer {
     init(_ target: Target) throws {
         var view = try target.view()
         let statuses = view.statuses()
-        for status in statuses where status.state == "up" && !view.silent.contains(status.id) {
+        for status in statuses where status.state == .up && !view.silent.contains(status.id) {
             guard var address = status.listeners?["postgres"].flatMap({ HostPort($0) }) else { continue }
             // Who listens everywhere is reached where it was asked.
             let asked = view.addresses.first { $0.id == status.id }?.address.host

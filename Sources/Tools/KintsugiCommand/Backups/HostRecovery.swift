@@ -174,7 +174,7 @@ struct HostRecovery {
         guard KeptSettings.read(self.directory)[.redisListen] != nil, let view = try? Target.parse([]).view() else {
             return false
         }
-        return view.reports().contains { $0.has_majority && $0.status.state != "starting" }
+        return view.reports().contains { $0.has_majority && $0.status.state != .starting }
     }
 
     private func exchangeFiles() throws -> ClusterSeed {

@@ -72,7 +72,8 @@ extension SpaceCommand {
                     guard fflush(out) == 0, fsync(fileno(out)) == 0 else { throw Self.failure(part) }
                     return
                 } catch let error as ClientError {
-                    if error.description.hasPrefix("NOPERM") { throw CommandFailure(refusal: error.description) }
+                    let refusal = AdminError(reply: error.description)
+                    if refusal.kind == .denied { throw CommandFailure(refusal) }
                     let reason = (space.shards == nil ? "node \(node): " : "") + error.description
                     if !reasons.contains(reason) { reasons.append(reason) }
                 }
@@ -101,14 +102,14 @@ extension SpaceCommand {
 
     static func mustBeCache(_ space: SpaceInfo) throws(CommandFailure) {
         switch space.kind {
-        case "cache": return
-        case "postgres":
+        case .cache: return
+        case .postgres:
             throw CommandFailure(
                 code: 1,
                 message:
                     "\(space.name) is in PostgreSQL: use `kintsugi backup`, or pg_dump. It imports from a postgresql:// URL."
             )
-        case "database":
+        case .database:
             throw CommandFailure(
                 code: 1, message: "\(space.name) is a database: see `kintsugi database --help` for its files.")
         default:

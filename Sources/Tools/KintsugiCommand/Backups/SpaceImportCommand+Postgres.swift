@@ -9,7 +9,7 @@ extension SpaceCommand.Import {
         guard !self.replace, self.shards == nil else {
             throw CommandFailure.usage("--replace and --shards are for caches. A database goes into an empty space.")
         }
-        guard let space = try SpaceCommand.space(named: self.name, self.target), space.kind == "postgres" else {
+        guard let space = try SpaceCommand.space(named: self.name, self.target), space.kind == .postgres else {
             throw CommandFailure(
                 code: 1,
                 message: "There is no space '\(self.name)' of kind postgres. Create it first, with the database's "

@@ -3,6 +3,7 @@ import ArgumentParser
 import Backup
 import Cache
 import Client
+import Replication
 import Terminal
 
 extension SpaceCommand {
@@ -97,10 +98,10 @@ extension SpaceCommand {
         }
 
         private static func checkQuota(of space: SpaceInfo, for source: CacheImport) throws {
-            guard let quota = space.maxmemory, let policy = space.maxmemory_policy, !policy.hasPrefix("allkeys") else {
-                return
-            }
-            let needed = try source.leastMemory(withExpiringKeys: !policy.hasPrefix("volatile"))
+            guard let quota = space.maxmemory, let policy = space.maxmemory_policy.flatMap(EvictionPolicy.init),
+                !policy.evictsKeys(withExpiry: false)
+            else { return }
+            let needed = try source.leastMemory(withExpiringKeys: !space.evicts)
             guard needed > quota else { return }
             throw CommandFailure(
                 code: 1,

@@ -60,8 +60,8 @@ extension Checklist {
         self.crashes = ledger?.filter { $0.cause == Incident.Cause.crashed.text } ?? []
         guard let directory = target.directory else { return }
         self.directory = KeptSettings.anchored(directory)
-        let holders = Set(spaces.filter { $0.kind == "postgres" }.flatMap(\.nodes))
-        self.ports += nodes.filter { holders.contains($0.id) && $0.state == "up" }.compactMap(Self.postgresPeerPort)
+        let holders = Set(spaces.filter { $0.kind == .postgres }.flatMap(\.nodes))
+        self.ports += nodes.filter { holders.contains($0.id) && $0.state == .up }.compactMap(Self.postgresPeerPort)
     }
 
     /// No node reports this port, so the default is tried. Nil if it is refused: the node has chosen another.

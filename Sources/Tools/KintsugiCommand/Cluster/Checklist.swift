@@ -146,7 +146,7 @@ struct Checklist {
     }
 
     private func checkNodes(_ check: inout Check) {
-        let voters = self.nodes.filter { !["spare", "drained"].contains($0.state) }
+        let voters = self.nodes.filter { ![.spare, .drained].contains($0.state) }
         let add = self.command("node add HOST --out node.join")
         let machines = Set(voters.compactMap { HostPort($0.peer) }.map { $0.isLoopback ? "localhost" : $0.host })
         if voters.count < 3 {

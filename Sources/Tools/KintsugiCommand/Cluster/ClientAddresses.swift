@@ -13,13 +13,13 @@ struct ClientAddresses {
         return own.flatMap { HostPort($0.redis) }.flatMap { $0.isWildcard ? nil : $0 } ?? asked
     }
 
-    var staying: [NodeInfo] { self.nodes.filter { $0.state != "draining" } }
+    var staying: [NodeInfo] { self.nodes.filter { $0.state != .draining } }
 
     /// Of the nodes that stay, those that are up first.
     ///
     /// - Parameter service: redis, or the name of another listener.
     func all(for service: String) -> [HostPort] {
-        (self.staying.filter { $0.state == "up" } + self.staying.filter { $0.state != "up" }).compactMap {
+        (self.staying.filter { $0.state == .up } + self.staying.filter { $0.state != .up }).compactMap {
             self.address(of: $0, for: service)
         }
     }

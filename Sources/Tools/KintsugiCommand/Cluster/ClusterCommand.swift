@@ -179,7 +179,7 @@ struct ClusterCommand: ParsableCommand {
                 let statuses = view.statuses()
                 guard !view.wantsPassword else { return }
                 let state = statuses.first { $0.id == node }?.state
-                if state != "recovering", state != "starting" { return statuses.outages.forEach(note) }
+                if state != .recovering, state != .starting { return statuses.outages.forEach(note) }
                 usleep(50_000)
             }
             throw CommandFailure(

@@ -24,7 +24,7 @@ extension ClusterView {
 
     /// The latest incidents, from a node that is up if one answers. Nil for releases before 41717ba.
     func ledger(by statuses: [NodeStatus]) -> [LedgerEntry]? {
-        let up = statuses.filter { $0.state == "up" }.map(\.id)
+        let up = statuses.filter { $0.state == .up }.map(\.id)
         guard let node = self.answering.first(where: { up.contains($0.id) }) ?? self.answering.first else { return nil }
         return Self.ask(node.address, .latestIncidents, as: self.access)?.text.map { LedgerEntry.list(Array($0.utf8)) }
     }
@@ -40,12 +40,14 @@ extension NodeReport {
         }
         let names = status.spaces ?? status.groups.map(\.group).filter { $0 != "system" }
         let spaces = names.map {
-            SpaceInfo(name: $0, kind: "", strategy: "", copies: 0, min_copies: 0, nodes: [], bytes: 0, survives: -1)
+            SpaceInfo(
+                name: $0, kind: KindName(""), strategy: StrategyName(""), copies: 0, min_copies: 0, nodes: [], bytes: 0,
+                survives: -1)
         }
         self.init(
             cluster: "", status: status, nodes: nodes, spaces: spaces,
-            scrub: ScrubStatus(id: status.id, state: "unknown"))
-        self.has_majority = !all.withoutLeader.contains("system") && status.state != "cut-off"
+            scrub: ScrubStatus(id: status.id, state: .unknown))
+        self.has_majority = !all.withoutLeader.contains("system") && status.state != .cutOff
         self.not_ready = self.has_majority ? nil : "the node cannot reach a majority"
     }
 }

@@ -30,7 +30,7 @@ struct ConnectCommand: ParsableCommand {
 
     private struct Output: Encodable {
         var space: String
-        var kind: String
+        var kind: KindName
         var user: String
         var variables: [String: String]
     }
@@ -65,7 +65,7 @@ struct ConnectCommand: ParsableCommand {
             strings.addCache(
                 number: number, at: addresses.all(for: "redis"), sentinels: sentinels,
                 service: sentinels.lazy.compactMap { Self.serviceName(at: $0, view.access) }.first)
-        } else if space.kind == "files" {
+        } else if space.kind == .files {
             var key = try decoded(FilesEnvironment.self, view.askOne(.files(.environment)).text)
             if let account {
                 key.access_key = account.access_keys.last ?? ""

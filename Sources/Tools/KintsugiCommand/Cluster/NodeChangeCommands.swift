@@ -139,7 +139,7 @@ extension NodeCommand {
                 result: "node \(self.node) \(self.undo ? "votes again" : "has no vote: it may be stopped")"
             ) { nodes in
                 let state = nodes.first { $0.id == self.node }?.state
-                return self.undo ? state == "up" : state == "drained" || state == "down"
+                return self.undo ? state == .up : state == .drained || state == .down
             }
         }
     }

@@ -102,7 +102,7 @@ struct NodeCommand: ParsableCommand {
                 "node  state       peer                   redis                  spaces  leads  \(zone("zone"))release")
             for node in list.nodes {
                 let cells = [
-                    "\(node.id)".padded(to: 6), node.state.padded(to: 12), (node.peer + " ").padded(to: 23),
+                    "\(node.id)".padded(to: 6), node.state.text.padded(to: 12), (node.peer + " ").padded(to: 23),
                     (node.redis + " ").padded(to: 23), "\(node.spaces)".padded(to: 8), "\(node.leads)".padded(to: 7),
                     zone(node.zone ?? "-"), node.release ?? "-",
                 ]

@@ -89,16 +89,16 @@ struct QuarantineCommand: ParsableCommand {
         _ request: QuarantineRequest, _ target: Target, _ text: (Answer) -> String
     ) throws {
         var view = try target.view()
-        let gone = view.statuses().filter { $0.state == "down" }.map(\.id)
+        let gone = view.statuses().filter { $0.state == .down }.map(\.id)
         var missing: String?
         for (node, address) in view.addresses where !gone.contains(node) {
             guard ClusterView.answers(address, as: view.access) else { continue }
             let reply = ClusterView.ask(address, .quarantine(request), as: view.access, patience: 60_000)
             switch reply {
-            case .error(let error):
-                let failure = CommandFailure(refusal: error)
-                guard error.hasPrefix("ELSEWHERE ") else { throw failure }
-                missing = failure.message
+            case .error(let text):
+                let error = AdminError(reply: text)
+                guard error.kind == .elsewhere else { throw CommandFailure(error) }
+                missing = CommandFailure(error).message
             case .some(let reply):
                 let json = reply.text ?? ""
                 let answer = try decoded(Answer.self, json)

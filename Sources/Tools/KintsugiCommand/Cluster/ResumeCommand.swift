@@ -33,12 +33,12 @@ struct ResumeCommand: ParsableCommand {
             throw CommandFailure(code: 1, message: "No node waits with an older copy of its disk: nothing was done.")
         }
         let reply = ClusterView.ask(address, .resume, as: view.access, patience: 5000)
-        if case .error(let text)? = reply { throw CommandFailure(refusal: text) }
+        if let error = reply?.adminError { throw CommandFailure(error) }
         guard let outcome = reply?.decoded(ResumeOutcome.self) else {
             throw CommandFailure(code: 75, message: "Node \(waiting.id) did not answer in time: see `kintsugi status`.")
         }
         let deadline = monotonicNow() + 30_000_000_000
-        while !view.statuses().contains(where: { $0.state == "up" }) {
+        while !view.statuses().contains(where: { $0.state == .up }) {
             guard monotonicNow() < deadline else {
                 throw CommandFailure(code: 75, message: "The cluster does not serve yet: see `kintsugi status`.")
             }

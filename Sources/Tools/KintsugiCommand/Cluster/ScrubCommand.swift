@@ -36,10 +36,10 @@ struct ScrubCommand: ParsableCommand {
         _ = view.statuses()
         let nodes = try self.chosen(view)
         var found = Self.ask(nodes, now: self.now, view.access)
-        guard found.contains(where: { $0.state != "down" }) else { throw view.silence }
+        guard found.contains(where: { $0.state != .down }) else { throw view.silence }
         if self.now { found = Self.follow(nodes, found, view.access, isSilent: self.target.json) }
         print(self.target.json ? encoded(Output(nodes: found)) : Self.table(found))
-        let isGood = found.allSatisfy { ($0.open ?? 0) == 0 && (!self.now || $0.state != "down") }
+        let isGood = found.allSatisfy { ($0.open ?? 0) == 0 && (!self.now || $0.state != .down) }
         if !isGood { throw ExitCode(1) }
     }
 
@@ -58,7 +58,7 @@ struct ScrubCommand: ParsableCommand {
         nodes.map { id, address in
             let reply = ClusterView.ask(address, .scrub(now: now), as: access, patience: Self.replyTimeoutMilliseconds)
             return reply?.decoded(ScrubStatus.self)
-                ?? ScrubStatus(id: id, state: ClusterView.refusal(reply) != nil ? "refused" : "down")
+                ?? ScrubStatus(id: id, state: ClusterView.refusal(reply) != nil ? .refused : .down)
         }
     }
 
@@ -72,7 +72,7 @@ struct ScrubCommand: ParsableCommand {
         while true {
             let found = Self.ask(nodes, now: false, access)
             let isOver = zip(found, wanted).allSatisfy { status, number in
-                status.state == "down" || (status.last_pass?.number ?? 0) >= number
+                status.state == .down || (status.last_pass?.number ?? 0) >= number
             }
             if isOver {
                 if isLive { print("\r\u{1b}[K", terminator: "") }
@@ -102,7 +102,8 @@ struct ScrubCommand: ParsableCommand {
         ]
         for node in nodes {
             lines.append(
-                "\(node.id)".padded(to: 6) + node.state.padded(to: 9) + mebibytes(node.checked_bytes).leftPadded(to: 11)
+                "\(node.id)".padded(to: 6) + node.state.text.padded(to: 9)
+                    + mebibytes(node.checked_bytes).leftPadded(to: 11)
                     + mebibytes(node.total_bytes).leftPadded(to: 9) + "  "
                     + (node.last_pass?.ended ?? "not since its start").padded(to: 26)
                     + (node.oldest_unverified ?? "not known").padded(to: 26)

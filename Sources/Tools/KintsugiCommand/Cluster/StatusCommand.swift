@@ -29,7 +29,7 @@ struct StatusCommand: ParsableCommand {
     private struct Output: Encodable {
         struct Node: Encodable {
             var id: Int
-            var state: String
+            var state: NodeState
             var groups: [NodeStatus.Group]
             var chunks: NodeStatus.Chunks?
             var catch_up: NodeStatus.CatchUp?
@@ -68,7 +68,7 @@ struct StatusCommand: ParsableCommand {
         let named = self.target.connect.flatMap { HostPort($0) }
         repeat {
             let statuses = view.statuses()
-            let isSilent = statuses.allSatisfy { $0.state == "down" || view.distrust != nil && $0.state == "refused" }
+            let isSilent = statuses.allSatisfy { $0.state == .down || view.distrust != nil && $0.state == .refused }
             guard self.watch || !isSilent else {
                 throw self.check ? CommandFailure(code: 1, message: view.silence.message) : view.silence
             }
@@ -117,12 +117,12 @@ struct StatusCommand: ParsableCommand {
         let width = (statuses.flatMap(\.groups).map(\.group.count).max() ?? 0) + 2
         var lines = ["node  state       " + "group".padded(to: width) + "role       term        commit       applied"]
         for status in statuses {
-            let head = "\(status.id)".padded(to: 6) + status.state.padded(to: 12)
+            let head = "\(status.id)".padded(to: 6) + status.state.text.padded(to: 12)
             if status.groups.isEmpty { lines.append(head + "-") }
             for (at, group) in status.groups.enumerated() {
                 lines.append(
                     (at == 0 ? head : String(repeating: " ", count: 18)) + group.group.padded(to: width)
-                        + group.role.padded(to: 9) + "\(group.term)".leftPadded(to: 6)
+                        + group.role.text.padded(to: 9) + "\(group.term)".leftPadded(to: 6)
                         + "\(group.commit)".leftPadded(to: 14)
                         + "\(group.applied)".leftPadded(to: 14))
             }
@@ -131,10 +131,10 @@ struct StatusCommand: ParsableCommand {
     }
 
     private static func notesOnAccess(_ statuses: [NodeStatus], _ view: ClusterView) -> [String] {
-        statuses.filter { view.silent.contains($0.id) && $0.state != "down" }.map { status in
+        statuses.filter { view.silent.contains($0.id) && $0.state != .down }.map { status in
             switch status.state {
-            case "refused": "Node \(status.id) refuses this command's password or certificate."
-            case "unknown": "Node \(status.id) does not answer this command, but the other nodes hear it."
+            case .refused: "Node \(status.id) refuses this command's password or certificate."
+            case .unknown: "Node \(status.id) does not answer this command, but the other nodes hear it."
             default: "This command cannot ask node \(status.id) itself, and got its state through another node."
             }
         }

@@ -25,7 +25,7 @@ struct TransferCommand: ParsableCommand {
     func run() throws {
         var view = try self.target.view()
         let statuses = view.statuses()
-        let up = statuses.filter { $0.state == "up" }.map(\.id)
+        let up = statuses.filter { $0.state == .up }.map(\.id)
         guard let address = view.answering.first(where: { up.contains($0.id) })?.address else { throw view.silence }
         guard let before = ClusterView.leader(of: self.group, in: statuses) else {
             let state = self.space.map {

@@ -40,6 +40,6 @@ enum ServingPulse {
     /// A node that is ready may still refuse its clients, or keep them waiting. With other faults of its disk it forwards writes.
     private static func isFit(_ report: NodeReport) -> Bool {
         report.status.lacks_certificate != true && report.backups?.is_fenced != true
-            && !report.new_disks.contains(report.status.id) && report.status.disk != "stuck disk"
+            && !report.new_disks.contains(report.status.id) && report.status.disk != .stuck
     }
 }

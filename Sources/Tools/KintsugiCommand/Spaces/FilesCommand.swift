@@ -190,7 +190,7 @@ extension FileCopies {
     }
 
     fileprivate mutating func note(_ scrubs: [ScrubStatus]) {
-        let ages = scrubs.filter { $0.state != "down" }.map(\.oldest_unverified_seconds)
+        let ages = scrubs.filter { $0.state != .down }.map(\.oldest_unverified_seconds)
         self.oldest_unverified_seconds = ages.contains(nil) ? nil : ages.compactMap { $0 }.max()
     }
 

@@ -52,7 +52,7 @@ extension SpaceInfo {
     /// A line for an upgrade, for each copy that is not in service, and for each lost slot.
     var postgresProblems: String {
         let copies = (self.postgres?.copies ?? [])
-            .filter { $0.problem != nil || !["primary", "standby"].contains($0.state) }
+            .filter { $0.problem != nil || ![.primary, .standby].contains($0.state) }
             .map { "node \($0.node): \($0.state)" + ($0.problem.map { ": \($0)" } ?? "") }
         let slots = (self.postgres?.lost_slots ?? []).map {
             "the slot \($0) is lost: drop it, and start its consumer anew"

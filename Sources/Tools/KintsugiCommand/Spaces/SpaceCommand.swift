@@ -44,7 +44,7 @@ struct SpaceCommand: ParsableCommand {
                 """)
 
         @Argument(help: "1 to 63 of a-z 0-9 . _ -") var name: String
-        @Option(help: "cache, database (embedded), postgres (stock PostgreSQL) or files.") var kind = "cache"
+        @Option(help: "cache, database (embedded), postgres (stock PostgreSQL) or files.") var kind = KindName.cache
         @Option(
             help: """
                 The replication strategy. consensus: a write is acknowledged once a majority of the replicas have it. \
@@ -52,7 +52,7 @@ struct SpaceCommand: ParsableCommand {
                 primary-backup: once the primary has it; a failover truncates at most max-lag (see `kintsugi \
                 quarantine`).
                 """)
-        var strategy = "consensus"
+        var strategy = StrategyName.consensus
         @Option(
             help:
                 "Number of replicas; all nodes serve the space. Default: 3, or all nodes for a bucket or an embedded database, or if there are fewer."
@@ -74,13 +74,13 @@ struct SpaceCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func validate() throws {
-            guard ["cache", "database", "postgres", "files"].contains(self.kind) else {
+            guard [.cache, .database, .postgres, .files].contains(self.kind) else {
                 throw ValidationError("--kind is cache, database, postgres or files, not '\(self.kind)'.")
             }
             guard self.copies ?? 1 > 0, self.minCopies ?? 1 > 0 else {
                 throw ValidationError("--copies and --min-copies are 1 or more.")
             }
-            guard Strategy(name: self.strategy) != nil else {
+            guard Strategy(name: self.strategy.text) != nil else {
                 throw ValidationError("--strategy is consensus, in-sync or primary-backup, not '\(self.strategy)'.")
             }
         }
@@ -101,7 +101,7 @@ struct SpaceCommand: ParsableCommand {
             for space in try decoded(SpaceList.self, json).spaces {
                 // Scripts written against release 5138d96 take the number from these words.
                 print("created \(space.name)" + (space.number.map { ": SELECT \($0), or redis-cli -n \($0)" } ?? ""))
-                if let strategy = Strategy(name: space.strategy) { print("\(strategy.name): \(strategy.promise)") }
+                if let strategy = Strategy(name: space.strategy.text) { print("\(strategy.name): \(strategy.promise)") }
                 if space.critical_zones != nil { print(space.survival) }
                 if let command = self.client(of: space, at: node, view.access) { print("connect: \(command)") }
                 if isatty(1) != 0 {
@@ -112,7 +112,7 @@ struct SpaceCommand: ParsableCommand {
 
         /// A shell command that connects to the space. Nil if the node does not report the port.
         private func client(of space: SpaceInfo, at asked: HostPort, _ access: Access) -> String? {
-            guard space.kind != "files" else {
+            guard space.kind != .files else {
                 return "eval \"$(\(self.target.command("files env")))\" && aws s3 ls s3://\(space.name)"
             }
             // On a server the command has dialled 127.0.0.1, which is of no use elsewhere.
@@ -145,7 +145,7 @@ struct SpaceCommand: ParsableCommand {
                 """)
 
         @Argument(help: "The space's name.") var name: String
-        @Option(help: "consensus, in-sync or primary-backup.") var strategy: String?
+        @Option(help: "consensus, in-sync or primary-backup.") var strategy: StrategyName?
         @Option(help: "Number of replicas. Waits until the new ones are in sync.")
         var copies: Int?
         /// The node refuses it, and says what to do instead.
@@ -166,7 +166,7 @@ struct SpaceCommand: ParsableCommand {
         @OptionGroup var target: Target
 
         func run() throws {
-            if let strategy, Strategy(name: strategy) == nil {
+            if let strategy, Strategy(name: strategy.text) == nil {
                 throw CommandFailure.usage("--strategy is consensus, in-sync or primary-backup, not '\(strategy)'.")
             }
             if let copies { try self.check(copies) }
@@ -231,7 +231,8 @@ struct SpaceCommand: ParsableCommand {
         /// It is forced only if a node asks for that, because nodes of earlier releases do not know the word.
         private func send(_ request: SpaceRequest) throws -> SpaceList {
             do { return try ask(request, self.target) } catch let failure as CommandFailure {
-                guard self.force, failure.message.contains("--force"), case .alter(let name, var settings) = request
+                guard self.force, (failure.cause as? AdminError)?.code == .needsForce,
+                    case .alter(let name, var settings) = request
                 else { throw failure }
                 settings.isForced = true
                 return try ask(.alter(name: name, settings: settings), self.target)
@@ -250,7 +251,7 @@ struct SpaceCommand: ParsableCommand {
             }
             guard !self.force, let space = try SpaceCommand.space(named: self.name, self.target), copies < space.copies
             else { return }
-            let votes = self.strategy ?? space.strategy == Strategy.consensus.name
+            let votes = self.strategy ?? space.strategy == .consensus
             let before = space.copies - space.min_copies
             let after = copies - max(self.minCopies ?? 0, votes ? copies / 2 + 1 : (copies + 1) / 2)
             guard after >= 0, after < before else { return }
@@ -308,8 +309,8 @@ struct SpaceCommand: ParsableCommand {
         let rows = spaces.map { space -> String in
             let shards = space.shards.map { "; shards: \($0.count)" } ?? ""
             let cells = [
-                space.name.padded(to: width), space.kind.padded(to: 10), text(space.number).padded(to: 8),
-                space.strategy.padded(to: 16), text(space.copies).padded(to: 8), text(space.leader).padded(to: 6),
+                space.name.padded(to: width), space.kind.text.padded(to: 10), text(space.number).padded(to: 8),
+                space.strategy.text.padded(to: 16), text(space.copies).padded(to: 8), text(space.leader).padded(to: 6),
                 text(space.keys).leftPadded(to: 12), text(space.bytes).leftPadded(to: 14),
                 text(space.disk_bytes).leftPadded(to: 14), text(space.survives).leftPadded(to: 10),
             ]
@@ -353,9 +354,12 @@ extension SpaceCommand {
     }
 }
 
+extension KindName: ExpressibleByArgument {}
+extension StrategyName: ExpressibleByArgument {}
+
 extension SpaceInfo {
     fileprivate var limits: String {
-        let policy = self.maxmemory_policy.flatMap { $0 == EvictionPolicy.noEviction.rawValue ? nil : "; \($0)" }
+        let policy = self.evicts ? "; \(self.evictionPolicy)" : nil
         let quota = self.maxmemory.map { "; quota \($0), used \(self.maxmemory_used ?? 0)" }
         return [quota, policy, self.max_disk.map { "; max-disk \($0)" }].compactMap { $0 }.joined()
     }

@@ -41,7 +41,7 @@ struct SpaceLimitFlags: ParsableArguments {
                 + "writes that add data fail until its data fits."
         }
         guard let quota, quota > 0, let used = space.maxmemory_used, used > quota else { return nil }
-        let evicts = space.maxmemory_policy.flatMap(EvictionPolicy.init) ?? .noEviction != .noEviction
+        let evicts = space.evicts
         return "\(space.name) holds \(used) bytes, which is above its quota: "
             + (evicts ? "it evicts the excess." : "writes that add data fail until it fits.")
     }

@@ -41,10 +41,10 @@ extension SpaceCommand {
                 else {
                     throw CommandFailure(code: 1, message: "Node \(self.node) no longer keeps a copy of \(self.name).")
                 }
-                if space.postgres?.rebuilding != self.node, ["standby", "primary"].contains(copy.state) {
+                if space.postgres?.rebuilding != self.node, [.standby, .primary].contains(copy.state) {
                     return space
                 }
-                guard monotonicNow() < deadline, copy.state != "down" else {
+                guard monotonicNow() < deadline, copy.state != .down else {
                     let state = copy.problem ?? "it is \(copy.state)"
                     throw CommandFailure(
                         code: 75,

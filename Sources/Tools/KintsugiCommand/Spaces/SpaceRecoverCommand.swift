@@ -131,7 +131,7 @@ extension SpaceCommand {
 
         private func isCacheWithoutCopy(on nodes: [Int]) throws -> Bool {
             guard let space = try SpaceCommand.group(named: self.name, self.target) else { return false }
-            return space.kind == "cache" && !space.nodes.contains(where: nodes.contains)
+            return space.kind == .cache && !space.nodes.contains(where: nodes.contains)
         }
 
         private var refusalToStartEmpty: CommandFailure {
@@ -152,7 +152,7 @@ extension SpaceCommand {
         /// 2. On the other side the space goes on with node 3's copy: there are two histories, and one is given up.
         private func refuseBesideMajority(_ compared: [Int], _ view: ClusterView) throws {
             guard let space = try SpaceCommand.group(named: self.name, self.target),
-                space.strategy == Strategy.consensus.name
+                space.strategy == .consensus
             else { return }
             let silent = space.nodes.filter { !compared.contains($0) && !view.hasEnded($0) }
             guard silent.count * 2 > space.copies else { return }
@@ -172,7 +172,7 @@ extension SpaceCommand {
             _ address: HostPort, _ request: SpaceRequest, _ view: ClusterView, patience: Int
         ) throws -> Answer {
             let reply = ClusterView.ask(address, .space(request), as: view.access, patience: patience)
-            if case .error(let text)? = reply { throw CommandFailure(refusal: text) }
+            if let error = reply?.adminError { throw CommandFailure(error) }
             guard let answer = reply?.decoded(Answer.self) else {
                 throw CommandFailure(code: 75, message: "Node \(address.host):\(address.port) did not answer in time.")
             }

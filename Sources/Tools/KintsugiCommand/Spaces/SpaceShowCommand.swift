@@ -36,7 +36,9 @@ extension SpaceCommand {
             for node in nodes {
                 let isLeaving = space.wanted?.contains(node.id) == false
                 let role = space.parts.map(\.leader).contains(node.id) ? "leader" : isLeaving ? "leaving" : "replica"
-                print("\(node.id)".padded(to: 6) + node.state.padded(to: 12) + role.padded(to: 10) + (node.zone ?? "-"))
+                print(
+                    "\(node.id)".padded(to: 6) + node.state.text.padded(to: 12) + role.padded(to: 10)
+                        + (node.zone ?? "-"))
             }
             if let copies = space.postgres?.copies { print(Self.table(copies)) }
             if let upgrade = space.postgres?.upgrade, !upgrade.dry_run {
@@ -57,7 +59,7 @@ extension SpaceCommand {
             }
             func text(_ lag: UInt64?) -> String { lag.map { size(Int(clamping: $0)) } ?? "-" }
             let rows = copies.map {
-                line("\($0.node)", $0.state, text($0.flush_lag_bytes), text($0.replay_lag_bytes))
+                line("\($0.node)", $0.state.text, text($0.flush_lag_bytes), text($0.replay_lag_bytes))
                     + ($0.slots.map { "  slots: " + $0.joined(separator: ", ") } ?? "")
                     + ($0.problem.map { "  \($0)" } ?? "")
             }
