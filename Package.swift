@@ -39,6 +39,7 @@ let base = folder(
     [
         layer("ByteText", []),
         layer("SQLText", []),
+        layer("Locking", []),
         layer("Digests", ["COpenSSL"]),
         layer("TLS", ["COpenSSL"]),
         layer("Listening", ["CKintsugi", "TLS"] + nio),
@@ -114,8 +115,9 @@ let sql = folder(
 let embedded = folder(
     "SQL/Embedded",
     [
-        layer("Pages", ["CKintsugi", "Formats", "PageStore", "Replication"]),
-        layer("Database", ["CKintsugi", "CSQLite", "Formats", "Pages", "Platform", "Replication", "SQLText"]),
+        layer("Pages", ["CKintsugi", "Formats", "Locking", "PageStore", "Replication"]),
+        layer(
+            "Database", ["CKintsugi", "CSQLite", "Formats", "Locking", "Pages", "Platform", "Replication", "SQLText"]),
         layer("PostgresLanguage", ["CPgQuery", "SQLText"]),
         layer(
             "PostgresServer",
@@ -140,11 +142,10 @@ let stock = folder(
         layer(
             "StockPostgres",
             [
-                "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "CSpawn", "Catalog", "Formats",
-                "Journal", "Node", "NodeCore", "Platform", "PostgresAccess", "PostgresFailover", "PostgresMessages",
-                "PostgresRelay", "Replication", "SQLText", "Telemetry", logging,
+                "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "CKintsugi", "Catalog", "Formats",
+                "Journal", "Locking", "Node", "NodeCore", "Platform", "PostgresAccess", "PostgresFailover",
+                "PostgresMessages", "PostgresRelay", "Replication", "SQLText", "Telemetry", logging,
             ] + nio),
-        .target(name: "CSpawn"),
     ])
 
 /// Buckets.
@@ -196,7 +197,7 @@ let tools = folder(
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
         layer("Client", ["AdminAPI", "ByteText", "Digests", "Platform", "TLS"]),
-        layer("Mount", ["CFuse", "CKintsugi", "Client", "Digests", "Files", "Platform", "Replication"]),
+        layer("Mount", ["CFuse", "CKintsugi", "Client", "Digests", "Files", "Locking", "Platform", "Replication"]),
         .target(name: "CFuse"),
         layer(
             "Backup",
@@ -208,7 +209,7 @@ let tools = folder(
         layer(
             "PointInTime",
             [
-                "Accounts", "AdminAPI", "Archiving", "Backup", "BackupFormat", "ByteText", "CSpawn", "Cache", "Catalog",
+                "Accounts", "AdminAPI", "Archiving", "Backup", "BackupFormat", "ByteText", "Cache", "Catalog",
                 "Chunks", "Client", "Files", "Formats", "Journal", "Node", "NodeCore", "PageStore", "Pages", "Platform",
                 "PostgresFailover", "RedisServer", "Replication", "StockPostgres",
             ]),
@@ -227,7 +228,7 @@ let tools = folder(
         .target(name: "ConsoleAssets", exclude: ["web"]),
         layer(
             "LocalCluster",
-            ["ByteText", "CKintsugi", "Catalog", "Client", "Formats", "Platform", "Replication", "TLS", "Terminal"]),
+            ["ByteText", "Catalog", "Client", "Formats", "Platform", "Replication", "TLS", "Terminal"]),
         layer("Bench", ["CKintsugi", "Platform", "TLS", .product(name: "Histogram", package: "hdrhistogram-swift")]),
         layer(
             "Drill",
@@ -277,6 +278,7 @@ let testTargets: [Target] = [
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
+    tests(of: "Platform"),
     tests(of: "TLS"),
     tests(of: "Transport", ["Eventually", "Digests", "Formats", "Listening", "Replication", logging] + nio),
     tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
@@ -287,12 +289,12 @@ let testTargets: [Target] = [
     tests(of: "AdminAPI"),
     tests(of: "BackupFormat", ["AdminAPI", "Replication"]),
     tests(of: "PointInTime", ["AdminAPI", "Archiving", "BackupFormat", "Replication"]),
-    tests(of: "Drill", ["Console"]),
+    tests(of: "Drill", ["AdminAPI", "Console"]),
     tests(of: "Console", ["AdminAPI", "Telemetry"] + nio + [.product(name: "NIOEmbedded", package: "swift-nio")]),
     tests(of: "Bench", ["Eventually"]),
     tests(of: "KintsugiTesting", ["Counter", "KintsugiNode"]),
     .testTarget(name: "TidyTests", swiftSettings: settings),
-    tests(of: "Mount", ["Files", "Fuzzing", "Replication", "CFuse"]),
+    tests(of: "Mount", ["Files", "Fuzzing", "Locking", "Replication", "CFuse"]),
     tests(
         of: "KintsugiCommand",
         [

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 import Replication
 import Synchronization
 

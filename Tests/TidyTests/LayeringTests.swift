@@ -20,7 +20,7 @@ import Testing
         "NodeCore": [],
         "Sharding": [],
         "PageStore": ["Synchronization"],
-        "Pages": ["CKintsugi", "Glibc", "Synchronization"],
+        "Pages": ["CKintsugi", "Glibc", "Locking", "Synchronization"],
         "PostgresAccess": [],
         "PostgresFailover": [],
         "PostgresMessages": [],

@@ -16,7 +16,8 @@ package struct FileError: Error, Sendable, CustomStringConvertible {
     /// The file is bad or gone. Else the system could not look: descriptors or memory are short, or it may not.
     package var isOfFile: Bool { [EIO, ENOENT, EBADMSG, EUCLEAN].contains(self.code) }
 
-    package var description: String { "\(self.call) \(self.path): \(String(cString: strerror(self.code)))" }
+    package var reason: String { String(cString: strerror(self.code)) }
+    package var description: String { "\(self.call) \(self.path): \(self.reason)" }
 }
 
 /// The few file operations that the journal and the snapshots stand on. Blocking: never called on the core loop once a
@@ -26,6 +27,21 @@ package enum Files {
         let fd = Glibc.open(path, flags | O_CLOEXEC, mode)
         guard fd >= 0 else { throw FileError(call: "open", path: path, code: errno) }
         return fd
+    }
+
+    /// No child inherits either end.
+    package static func pipe() throws(FileError) -> (reading: Int32, writing: Int32) {
+        var ends: [Int32] = [0, 0]
+        guard Glibc.pipe(&ends) == 0 else { throw FileError(call: "open", path: "a pipe", code: errno) }
+        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+        return (ends[0], ends[1])
+    }
+
+    /// A file to append to and to read, which goes when it is closed.
+    package static func unnamed(in directory: String) throws(FileError) -> Int32 {
+        let path = "\(directory)/kintsugi-output.\(UInt64.random(in: 0 ... .max))"
+        defer { unlink(path) }
+        return try Self.open(path, O_RDWR | O_CREAT | O_EXCL | O_APPEND)
     }
 
     /// Opens a file for reading and writing, and creates it if need be. Its directory is made again if that was deleted.

@@ -1,3 +1,4 @@
+import CKintsugi
 import Glibc
 
 /// The user as whom root works in a folder. What it writes there is then that user's, and a symbolic link leads nowhere that
@@ -19,8 +20,8 @@ package struct Owner: Sendable {
 
     /// Only for this thread's use of files.
     package func onThisThread<Value>(_ body: () throws -> Value) rethrows -> Value {
-        let (group, user) = (Self.call("setfsgid", self.group), Self.call("setfsuid", self.user))
-        defer { _ = (Self.call("setfsuid", user), Self.call("setfsgid", group)) }
+        let (group, user) = (kintsugi_setfsgid(self.group), kintsugi_setfsuid(self.user))
+        defer { _ = (kintsugi_setfsuid(user), kintsugi_setfsgid(group)) }
         return try body()
     }
 
@@ -32,20 +33,14 @@ package struct Owner: Sendable {
 
     /// For the whole process and its children.
     package func during<Value>(_ body: () throws -> Value) throws -> Value {
-        defer { _ = (Self.call("setresuid", 0, 0, 0), setgid(0), setgroups(0, nil)) }
+        defer { _ = (kintsugi_setresuid(0, 0, 0), setgid(0), setgroups(0, nil)) }
         try self.become(mayReturn: true)
         return try body()
     }
 
     package func become(mayReturn: Bool = false) throws(FileError) {
         guard self.name.map({ initgroups($0, self.group) }) ?? setgroups(0, nil) == 0, setgid(self.group) == 0,
-            Self.call("setresuid", self.user, self.user, mayReturn ? 0 : self.user) == 0
+            kintsugi_setresuid(self.user, self.user, mayReturn ? 0 : self.user) == 0
         else { throw FileError(call: "setuid", path: self.name ?? "\(self.user)", code: errno) }
-    }
-
-    /// Swift's Glibc does not declare these functions.
-    private static func call(_ name: String, _ first: UInt32, _ second: UInt32 = 0, _ third: UInt32 = 0) -> UInt32 {
-        unsafeBitCast(dlsym(nil, name), to: (@convention(c) (UInt32, UInt32, UInt32) -> UInt32).self)(
-            first, second, third)
     }
 }

@@ -1,5 +1,4 @@
 import ByteText
-import CKintsugi
 import Client
 import FoundationEssentials
 import Glibc
@@ -298,15 +297,9 @@ package struct LocalCluster: Codable, Sendable {
                 node.redis, "--peer-listen", node.peer,
             ] + (Self.read(tls.certificate) == nil ? [] : ["--tls-certificate", tls.certificate, "--tls-key", tls.key])
             + node.listenerFlags + options
-        var argv: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
-        defer { for pointer in argv { free(pointer) } }
-        var pid: pid_t = 0
-        let code = kintsugi_spawn_detached(program, &argv, environ, log, &pid)
-        guard code == 0 else {
-            throw LocalClusterError(
-                code: 1, message: "\(program) cannot be started: \(String(cString: strerror(code))).")
+        do { return try Subprocess.detached(arguments, log: log).id } catch {
+            throw LocalClusterError(code: 1, message: "\(program) cannot be started: \(error.reason).")
         }
-        return pid
     }
 
     /// Until a linearizable read through the node succeeds: 30 s. `current` is asked again and again, since it may start the

@@ -1,5 +1,6 @@
 import CFuse
 import Glibc
+import Locking
 import Platform
 import Synchronization
 

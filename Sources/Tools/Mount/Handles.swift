@@ -1,5 +1,6 @@
 import Files
 import Glibc
+import Locking
 import Replication
 
 /// An open file, for one opener.

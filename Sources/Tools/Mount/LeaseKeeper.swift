@@ -1,5 +1,6 @@
 import Files
 import Glibc
+import Locking
 import Synchronization
 
 /// Keeps the mount's lease at the cluster, with its holds and locks. `MountLease` decides what is fenced, and

@@ -1,6 +1,7 @@
 import CFuse
 import Digests
 import Glibc
+import Platform
 
 /// Why a directory cannot be mounted on, or let go.
 package struct MountFailure: Error, CustomStringConvertible {
@@ -157,7 +158,8 @@ package struct MountPoint: Sendable {
         defer { for descriptor in pair where descriptor >= 0 { close(descriptor) } }
         _ = fcntl(pair[1], F_SETFD, FD_CLOEXEC)
         let names = "fsname=\(source.replacingCommas),subtype=kintsugi"
-        let code = try Self.run(["-o", "\(names),\(options)", "--", self.path], environment: "_FUSE_COMMFD=\(pair[0])")
+        let code = try Self.run(
+            ["-o", "\(names),\(options)", "--", self.path], environment: ["_FUSE_COMMFD=\(pair[0])"])
         guard code == 0 else {
             throw MountFailure(description: "\(self.path) cannot be mounted on: \(Self.helper) says why above.")
         }
@@ -166,28 +168,15 @@ package struct MountPoint: Sendable {
         return descriptor
     }
 
-    private static func run(_ arguments: [String], environment: String? = nil) throws(MountFailure) -> Int32 {
-        var words: [UnsafeMutablePointer<CChar>?] = ([Self.helper] + arguments).map { strdup($0) } + [nil]
-        var variables: [UnsafeMutablePointer<CChar>?] = []
-        var next = environ
-        while let variable = next.pointee {
-            variables.append(strdup(variable))
-            next += 1
-        }
-        if let environment { variables.append(strdup(environment)) }
-        variables.append(nil)
-        defer { for pointer in words + variables { free(pointer) } }
-        var pid: pid_t = 0
-        let code = posix_spawnp(&pid, Self.helper, nil, nil, &words, &variables)
-        guard code == 0 else {
+    private static func run(_ arguments: [String], environment: [String] = []) throws(MountFailure) -> Int32 {
+        do {
+            return try Subprocess([Self.helper] + arguments, environment: Subprocess.environment + environment).wait()
+        } catch {
             throw MountFailure(
                 description:
-                    "\(Self.helper) cannot be started: \(String(cString: strerror(code))). Install it (Debian: apt install fuse3), or mount as root."
+                    "\(Self.helper) cannot be started: \(error.reason). Install it (Debian: apt install fuse3), or mount as root."
             )
         }
-        var status: Int32 = 0
-        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
-        return status
     }
 
     /// - Parameter isLazy: also while somebody uses it: then it goes with the last who does.

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 import Synchronization
 
 /// Files from their opening to their closing.

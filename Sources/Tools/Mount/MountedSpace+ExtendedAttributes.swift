@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 
 /// Extended attributes are as current as the other attributes.
 extension MountedSpace {

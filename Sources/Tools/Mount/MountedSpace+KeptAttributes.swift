@@ -1,5 +1,6 @@
 import CFuse
 import Glibc
+import Locking
 
 /// Keeps two true values out of the kernel's inode while it would act wrongly on them:
 ///

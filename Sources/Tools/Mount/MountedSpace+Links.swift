@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 
 /// Changes of names under a lease. A node may have several names, and the cluster keeps an open file that has none.
 extension MountedSpace {

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 
 /// `flock` and `fcntl` locks across mounts. Taking a lock drops cached pages, and giving one up commits first. Otherwise:
 ///

@@ -1,5 +1,6 @@
 import CFuse
 import Glibc
+import Locking
 
 /// Writable mappings of a file for which the kernel has several inodes, each with pages of its own.
 extension MountedSpace {

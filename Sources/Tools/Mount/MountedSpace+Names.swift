@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 import Replication
 
 /// Names: looked up, made, moved and taken away.

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 import Replication
 
 /// Keeps the kernel's pages and sizes up with changes that did not pass through them. `copy_file_range`, `sendfile`

@@ -1,6 +1,7 @@
 import CFuse
 import Files
 import Glibc
+import Locking
 import Replication
 
 /// Keeps calls by path from reaching a file that has lost that path (see `KernelInodes`). An `id` is that of one of the

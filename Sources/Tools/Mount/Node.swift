@@ -1,4 +1,5 @@
 import Files
+import Locking
 import Replication
 
 /// A file or directory that the kernel knows. It can have several inodes for a file: see `KernelInodes`.

@@ -1,3 +1,5 @@
+import Locking
+
 /// What one reader of a file will want next, as long as it reads in order: blocks are fetched side by side, before it asks.
 final class ReadAhead: @unchecked Sendable {
     static let blockBytes: UInt64 = 1 << 20

@@ -1,5 +1,6 @@
 import CKintsugi
 import Glibc
+import Locking
 import Platform
 import Replication
 

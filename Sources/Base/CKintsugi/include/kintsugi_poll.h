@@ -1,5 +1,6 @@
 #pragma once
 #include <stdint.h>
+#include <sys/epoll.h> // Swift's Glibc lacks it.
 
 /// One ready descriptor: the index it was added under, and what it is ready for.
 typedef struct {

@@ -1,4 +1,5 @@
-import Glibc
+import Locking
+import Platform
 
 /// Threads and time of a simulation, in the place of the system's: one thread runs at a time, and a seed says which.
 package protocol Scheduler: Sendable {
@@ -11,10 +12,10 @@ package protocol Scheduler: Sendable {
     func wait(until deadline: Deadline, register: (@escaping () -> Void) -> Void)
 }
 
-/// A lock, and waiting under it for what others change. Held for short work only.
+/// A `Lock` that a simulation can schedule. Held for short work only.
 final class Monitor: @unchecked Sendable {
-    // @unchecked: made for use by several threads, and stays where it is for this object's life.
-    private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+    // @unchecked: the lists of waiters are only touched under the lock.
+    private let lock = Lock()
     private var waiting: [Condition] = []
     private let scheduler: (any Scheduler)?
 
@@ -22,48 +23,25 @@ final class Monitor: @unchecked Sendable {
     /// at each change whether it was theirs, most of the processor's time would go there.
     final class Condition: @unchecked Sendable {
         // @unchecked: as the monitor.
-        fileprivate let handle = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
+        fileprivate let handle = Lock.Condition()
         /// Of those who wait under a scheduler.
         fileprivate var wakers: [() -> Void] = []
 
-        init() {
-            var attributes = pthread_condattr_t()
-            pthread_condattr_init(&attributes)
-            pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
-            pthread_cond_init(self.handle, &attributes)
-            pthread_condattr_destroy(&attributes)
-        }
-
-        deinit {
-            pthread_cond_destroy(self.handle)
-            self.handle.deallocate()
-        }
-
         /// Under the lock.
         func signal() {
-            pthread_cond_broadcast(self.handle)
+            self.handle.broadcast()
             while let wake = self.wakers.popLast() { wake() }
         }
     }
 
     /// - Parameter scheduler: nil: the system's threads and clock.
-    init(scheduler: (any Scheduler)? = nil) {
-        self.scheduler = scheduler
-        pthread_mutex_init(self.mutex, nil)
-    }
-
-    deinit {
-        pthread_mutex_destroy(self.mutex)
-        self.mutex.deallocate()
-    }
+    init(scheduler: (any Scheduler)? = nil) { self.scheduler = scheduler }
 
     var now: Deadline { self.scheduler?.now ?? .now }
 
     func locked<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
         self.scheduler?.yield()
-        pthread_mutex_lock(self.mutex)
-        defer { pthread_mutex_unlock(self.mutex) }
-        return try body()
+        return try self.lock.withLock(body)
     }
 
     /// Under the lock, which others may have meanwhile. May return early.
@@ -71,17 +49,11 @@ final class Monitor: @unchecked Sendable {
         self.waiting.append(condition)
         defer { self.waiting.remove(at: self.waiting.firstIndex { $0 === condition }!) }
         if let scheduler {
-            pthread_mutex_unlock(self.mutex)
-            defer { pthread_mutex_lock(self.mutex) }
+            self.lock.unlock()
+            defer { self.lock.lock() }
             return scheduler.wait(until: deadline) { condition.wakers.append($0) }
         }
-        guard deadline != .never else {
-            pthread_cond_wait(condition.handle, self.mutex)
-            return
-        }
-        var time = timespec(
-            tv_sec: Int(deadline.nanoseconds / 1_000_000_000), tv_nsec: Int(deadline.nanoseconds % 1_000_000_000))
-        pthread_cond_timedwait(condition.handle, self.mutex, &time)
+        self.lock.wait(for: condition.handle, until: deadline.nanoseconds)
     }
 
     /// For what concerns everyone. Under the lock.
@@ -96,11 +68,7 @@ package struct Deadline: Comparable, Sendable {
 
     package static let never = Deadline(nanoseconds: .max)
 
-    package static var now: Deadline {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        return Deadline(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
-    }
+    package static var now: Deadline { Deadline(nanoseconds: monotonicNow()) }
 
     package static func after(milliseconds: Int) -> Deadline { self.now.advanced(milliseconds: milliseconds) }
 

@@ -1,3 +1,4 @@
+import Locking
 import Replication
 import Synchronization
 
@@ -27,7 +28,7 @@ package final class PageCache: Sendable {
     }
 
     deinit {
-        self.state.withLock { state in for case let row? in state.rows { row.deinitialize().deallocate() } }
+        self.state.quietly { state in for case let row? in state.rows { row.deinitialize().deallocate() } }
     }
 
     /// What all tables of one state have in common. Its pages go with the last of them.
@@ -39,7 +40,7 @@ package final class PageCache: Sendable {
 
         init(_ cache: PageCache) {
             self.cache = cache
-            self.number = cache.state.withLock { state in
+            self.number = cache.state.quietly { state in
                 state.shares += 1
                 return state.shares
             }
@@ -49,7 +50,7 @@ package final class PageCache: Sendable {
 
         deinit {
             let number = self.number
-            self.cache.state.withLock { state in
+            self.cache.state.quietly { state in
                 for case let row? in state.rows {
                     for at in row.indices where row[at].share == number { row[at] = Frame() }
                 }
@@ -62,14 +63,14 @@ package final class PageCache: Sendable {
 
         func page(_ number: UInt32, as version: Hash128) -> Page? {
             let (row, at) = self.frame(of: number)
-            return self.cache.state.withLock { state in
+            return self.cache.state.quietly { state in
                 state.rows[row].flatMap { $0[at].version == version ? $0[at].page : nil }
             }
         }
 
         func keep(_ page: Page, _ number: UInt32, as version: Hash128) {
             let (row, at) = self.frame(of: number)
-            self.cache.state.withLock { state in
+            self.cache.state.quietly { state in
                 if state.rows[row] == nil {
                     state.rows[row] = .allocate(capacity: PageCache.row)
                     state.rows[row]!.initialize(repeating: Frame())

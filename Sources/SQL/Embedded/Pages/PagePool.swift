@@ -1,5 +1,6 @@
 import CKintsugi
 import Glibc
+import Locking
 
 /// Memory for pages, of all databases of a process. The system's allocator grows by one page at a time, with a call and a fault for
 /// each: that was half of the time that a large database took to start.
@@ -27,7 +28,7 @@ enum PagePool {
 
     /// O(1).
     static func take() -> UnsafeMutableRawPointer {
-        let address = Self.state.withLock { state in
+        let address = Self.state.quietly { state in
             if state.open.isEmpty {
                 // A small database is not to take 2 MiB.
                 state.open.append(Self.map(isHuge: state.chunks > 0))
@@ -49,7 +50,7 @@ enum PagePool {
     /// O(1); O(chunks) where that leaves its chunk empty, which goes back to the system unless it is the last with room.
     static func give(_ page: UnsafeMutableRawPointer) {
         let address = Int(bitPattern: page)
-        Self.state.withLock { state in
+        Self.state.quietly { state in
             let page = UnsafeMutableRawPointer(bitPattern: address)!
             let head = UnsafeMutablePointer<Head>(bitPattern: address & ~(Self.chunkBytes - 1))!
             if head.pointee.used == Self.pagesInChunk { state.open.append(head) }

@@ -1,6 +1,7 @@
 import AdminAPI
 import Catalog
 import Glibc
+import Locking
 import Logging
 import Node
 import Platform

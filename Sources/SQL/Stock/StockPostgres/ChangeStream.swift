@@ -1,3 +1,4 @@
+import Locking
 import PostgresAccess
 import PostgresFailover
 import PostgresMessages

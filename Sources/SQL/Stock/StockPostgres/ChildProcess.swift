@@ -1,5 +1,4 @@
 import ByteText
-import CSpawn
 import Glibc
 import Platform
 import PostgresRelay
@@ -18,22 +17,16 @@ final class ChildProcess {
     /// How a child names the directory that it was given. That works even if its user cannot enter the directories above.
     static let home = "/proc/self/fd/3"
 
-    private let id: pid_t
-    private var status: Int32?
+    private let process: Subprocess
+    private var id: pid_t { self.process.id }
 
     init(_ arguments: [String], input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
         let environment = ["PATH=/usr/bin:/bin", "LC_ALL=C", "PGOPTIONS=" + AdminSession.options]
-        let lists = [arguments, environment].map { $0.map { strdup($0) } + [nil] }
-        let descriptors = [input, output, errors ?? output, home].map { fcntl($0, F_DUPFD_CLOEXEC, 4) }
-        defer {
-            for text in lists.joined() { free(text) }
-            for descriptor in descriptors { close(descriptor) }
-        }
-        let id = kintsugi_spawn(
-            lists[0], lists[1], descriptors[0], descriptors[1], descriptors[2], descriptors[3], Self.user.id,
-            Self.user.group)
-        guard id > 0 else { throw Failure(call: arguments[0], -id) }
-        self.id = id
+        do {
+            self.process = try Subprocess(
+                arguments, environment: environment, descriptors: [input, output, errors ?? output, home],
+                tie: .dependent(user: Self.user.id, group: Self.user.group))
+        } catch { throw Failure(call: arguments[0], error.code) }
     }
 
     deinit {
@@ -48,14 +41,8 @@ final class ChildProcess {
         _ = self.wait(within(.seconds(1)))
     }
 
-    var isRunning: Bool {
-        var status: Int32 = -1
-        if self.status == nil, waitpid(self.id, &status, WNOHANG) != 0 { self.status = status }
-        return self.status == nil
-    }
-
-    /// Nil unless it has ended by itself.
-    var exitCode: Int32? { self.status.flatMap { $0 & 0x7f == 0 ? $0 >> 8 : nil } }
+    var isRunning: Bool { self.process.isRunning }
+    var exitCode: Int32? { self.process.exitCode }
 
     /// To its process group, which has a tool's helpers but not a server's backends.
     func signal(_ number: Int32) { if self.isRunning { kill(-self.id, number) } }

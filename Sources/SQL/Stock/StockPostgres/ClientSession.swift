@@ -1,5 +1,6 @@
 import Accounts
 import Glibc
+import Locking
 import Node
 import Platform
 import PostgresAccess

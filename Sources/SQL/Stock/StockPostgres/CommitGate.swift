@@ -1,3 +1,4 @@
+import Locking
 import Platform
 import PostgresFailover
 import PostgresRelay
@@ -47,7 +48,7 @@ final class CommitGate: Sendable {
     let term: Int
     private let space: PostgresSpace
     private let inbox: Inbox<GateLoop.Message>
-    private let state: Watched<State>
+    private let state: Locked<State>
     private let isRefusingGrowth = Atomic(false)
     private let hasCancelledStatements = Atomic(false)
 
@@ -56,7 +57,7 @@ final class CommitGate: Sendable {
         self.term = primacy.term
         self.space = space
         self.inbox = try Inbox()
-        self.state = Watched(State(primacy: primacy))
+        self.state = Locked(State(primacy: primacy))
         do {
             let loop = try GateLoop(self, space, self.inbox, session)
             let thread = JoinableThread()

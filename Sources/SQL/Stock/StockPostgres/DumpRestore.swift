@@ -1,4 +1,5 @@
 import Glibc
+import Locking
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay
@@ -50,7 +51,7 @@ struct DumpRestore {
 
     /// The live space that this one will replace may have slots that are newer than the backup.
     private func inheritSlots() throws {
-        let names = Watched<[String]?>(nil)
+        let names = Locked<[String]?>(nil)
         self.space.node.onCoreLoop { [name = self.space.name] service in
             let namesakes = service.spaces.values.filter { $0.name == name }.map(\.record)
             let reports = namesakes.flatMap(\.nodes.values)

@@ -1,3 +1,4 @@
+import Locking
 import Node
 import PostgresFailover
 import PostgresRelay
@@ -11,7 +12,7 @@ final class GateLoop: @unchecked Sendable {
     // @unchecked: it is handed to its thread, and then used by no other.
 
     /// A thread that waits as a reply would. It is told how far the primary had flushed.
-    typealias Waiter = Watched<Result<LSN, Failure>?>
+    typealias Waiter = Locked<Result<LSN, Failure>?>
 
     enum Message: Sendable {
         case adopt(GatedRelay)

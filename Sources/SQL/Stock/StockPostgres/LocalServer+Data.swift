@@ -1,6 +1,7 @@
 import ByteText
 import Catalog
 import Glibc
+import Locking
 import Platform
 import PostgresAccess
 import PostgresFailover

@@ -1,5 +1,6 @@
 import AdminAPI
 import Glibc
+import Locking
 import Logging
 import Platform
 import PostgresFailover

@@ -1,5 +1,6 @@
 import ByteText
 import Glibc
+import Locking
 import Platform
 import PostgresRelay
 import Replication

@@ -1,4 +1,4 @@
-import CSpawn
+import CKintsugi
 import Glibc
 import PostgresRelay
 import Replication

@@ -1,3 +1,4 @@
+import Locking
 import Logging
 import Node
 import Platform
@@ -56,7 +57,7 @@ final class PostgresSpace: Sendable {
     let node: NodeLink
     let directory: CopyDirectory
     let logger: Logger
-    let shared = Watched(Shared())
+    let shared = Locked(Shared())
     let feed = WALFeed()
     let roles = RoleKeeper()
     let slots = SlotKeeper()
@@ -85,7 +86,7 @@ final class PostgresSpace: Sendable {
     /// Returns whether it took effect, or nil if that is unknown. After an answer, `record` includes the command.
     @discardableResult
     func propose(_ command: FailoverCommand) -> Bool? {
-        let (bytes, answer) = (FailoverMachine.encode(command), Watched<SpaceAnswer?>(nil))
+        let (bytes, answer) = (FailoverMachine.encode(command), Locked<SpaceAnswer?>(nil))
         self.node.onCoreLoop { service in
             service.host.gateway.write(bytes, to: self.group) { outcome in
                 service.refresh(self)
@@ -97,12 +98,12 @@ final class PostgresSpace: Sendable {
 
     /// Starts a read through the group's leader. The result waits for it, and tells whether the term still held.
     func confirm(_ term: Int, _ keepWaiting: @escaping KeepWaiting = { true }) -> () -> Bool {
-        let answer = Watched<SpaceAnswer?>(nil)
+        let answer = Locked<SpaceAnswer?>(nil)
         self.node.onCoreLoop { $0.host.gateway.read([], in: self.group) { outcome in answer.change { $0 = outcome } } }
         return { self.reply(answer, keepWaiting) == FailoverMachine.reply(forTerm: term) }
     }
 
-    private func reply(_ answer: Watched<SpaceAnswer?>, _ keepWaiting: KeepWaiting = { true }) -> [UInt8]? {
+    private func reply(_ answer: Locked<SpaceAnswer?>, _ keepWaiting: KeepWaiting = { true }) -> [UInt8]? {
         repeat {
             guard let outcome = answer.wait(atMost: .milliseconds(100), for: { $0 }) else { continue }
             return outcome.bytes

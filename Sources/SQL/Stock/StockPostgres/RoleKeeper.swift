@@ -1,6 +1,7 @@
 import Accounts
 import Authentication
 import Glibc
+import Locking
 import Logging
 import Node
 import PostgresAccess
@@ -30,7 +31,7 @@ final class RoleKeeper: Sendable {
     private static let patienceForReplay = Nanoseconds.seconds(1)
 
     private let session = SharedSession()
-    private let progress = Watched(Progress())
+    private let progress = Locked(Progress())
     /// The last generation for which a request has waited.
     private let awaitedGeneration = Atomic(UInt64.max)
 

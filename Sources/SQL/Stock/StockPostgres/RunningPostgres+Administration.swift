@@ -1,4 +1,5 @@
 import AdminAPI
+import Locking
 import NIOCore
 import Node
 import NodeCore
@@ -57,7 +58,8 @@ extension RunningPostgres: SupervisingService {
 
     func settings(of group: GroupID) -> SpaceSettings {
         guard let wanted = self.spaces[group]?.record.specification else { return SpaceSettings() }
-        var settings = SpaceSettings(strategy: wanted.strategy.name, copies: wanted.copies, minCopies: wanted.minCopies)
+        var settings = SpaceSettings(
+            strategy: StrategyName(wanted.strategy.name), copies: wanted.copies, minCopies: wanted.minCopies)
         if wanted.strategy == .primaryBackup {
             settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
         }
@@ -162,8 +164,9 @@ extension RunningPostgres: SupervisingService {
         }
         let (record, available) = (shared.record, shared.view.surroundings.available)
         let serving = record.holders.filter { record.isInService($0) && available.contains($0) }
-        info.asked = SpaceInfo.Desired(strategy: specification.strategy.name, copies: specification.copies)
-        info.strategy = record.strategy.name
+        info.asked = SpaceInfo.Desired(
+            strategy: StrategyName(specification.strategy.name), copies: specification.copies)
+        info.strategy = StrategyName(record.strategy.name)
         info.copies = record.holders.count
         info.min_copies = specification.needed(of: record.holders.count)
         info.nodes = Set(record.holders + record.quorum.members).sorted()
@@ -178,12 +181,12 @@ extension RunningPostgres: SupervisingService {
         let unsettled = Set(record.holders).symmetricDifference(record.quorum.members).sorted()
         info.awaits = unsettled.contains(where: available.contains) ? [] : unsettled
 
-        func state(of node: Int) -> String {
-            if !available.contains(node) { return "down" }
-            if record.nodes[node]?.isDamaged == true { return "damaged" }
-            if record.isStoppedForUpgrade { return "recovering" }
+        func state(of node: Int) -> PostgresCopyState {
+            if !available.contains(node) { return .down }
+            if record.nodes[node]?.isDamaged == true { return .damaged }
+            if record.isStoppedForUpgrade { return .recovering }
             return node == info.leader
-                ? "primary" : record.isInService(node) && node != record.primary ? "standby" : "recovering"
+                ? .primary : record.isInService(node) && node != record.primary ? .standby : .recovering
         }
         var postgres = PostgresInfo()
         postgres.version = record.upgradeUnderWay?.from ?? specification.version
@@ -246,7 +249,7 @@ extension RunningPostgres: SupervisingService {
             let shared = space.shared.value
             // A pass that was asked for has not ended before these copies are verified.
             if shared.scrubs.asked > shared.scrubs.done || shared.verdict == .damaged {
-                status.state = "running"
+                status.state = .running
                 status.last_pass = nil
             }
             status.damaged? += shared.damage.found

@@ -1,4 +1,5 @@
 import Archiving
+import Locking
 import NIOCore
 import Node
 import Replication

@@ -1,4 +1,5 @@
 import Catalog
+import Locking
 import NIOCore
 import Node
 import NodeCore

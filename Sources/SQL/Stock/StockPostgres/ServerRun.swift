@@ -1,5 +1,6 @@
 import ByteText
 import Glibc
+import Locking
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay

@@ -1,3 +1,4 @@
+import Locking
 import PostgresRelay
 import Replication
 
@@ -8,7 +9,7 @@ final class SharedSession: @unchecked Sendable {
     /// A client's transaction may hold a lock that a statement needs, and wait for that statement itself.
     static let lockLimit = "SET lock_timeout = '2s'"
 
-    private let isTaken = Watched(false)
+    private let isTaken = Locked(false)
     private var session: (run: Int, sql: AdminSession)?
 
     func use<Result>(at space: PostgresSpace, _ body: (AdminSession) throws -> Result) throws -> Result {

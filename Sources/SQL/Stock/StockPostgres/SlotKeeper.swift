@@ -1,4 +1,5 @@
 import ByteText
+import Locking
 import Logging
 import PostgresAccess
 import PostgresFailover

@@ -1,6 +1,7 @@
 import AdminAPI
 import ByteText
 import Glibc
+import Locking
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay

@@ -1,3 +1,4 @@
+import Locking
 import PostgresFailover
 import Replication
 

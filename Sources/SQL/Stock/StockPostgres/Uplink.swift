@@ -1,4 +1,5 @@
 import Glibc
+import Locking
 import NIOCore
 import Node
 import Platform
@@ -19,7 +20,7 @@ final class Uplink: Sendable {
     let connectionString: String
     private let isPaced: Bool
     private let listener: Int32
-    private let state = Watched((isOpen: true, progress: StandbyProgress()))
+    private let state = Locked((isOpen: true, progress: StandbyProgress()))
 
     init(_ space: PostgresSpace, _ purpose: TunnelRequest.Purpose, _ record: FailoverRecord, isPaced: Bool = false)
         throws
@@ -106,7 +107,7 @@ final class Uplink: Sendable {
     }
 
     private static func awaitTurn(for bytes: Int, from primary: Int, _ space: PostgresSpace) {
-        let (node, hasTurn) = (NodeID(UInt32(clamping: primary)), Watched(false))
+        let (node, hasTurn) = (NodeID(UInt32(clamping: primary)), Locked(false))
         space.node.onCoreLoop { service in
             let directory = service.host.directory
             directory.awaitFetch(of: bytes, from: node, for: space.group, atMost: Self.longestWait) { ticket in

@@ -1,4 +1,5 @@
 import Archiving
+import Locking
 import Platform
 import PostgresFailover
 import PostgresRelay

@@ -2,6 +2,7 @@ import AdminAPI
 import ByteText
 import Client
 import Glibc
+import Platform
 import PostgresAccess
 
 /// Moves a database from another server into an empty space. It sends what a backup would have of that database, so the node
@@ -205,24 +206,31 @@ private final class ProgramOutput {
     private static let pieceBytes = 60 << 10
 
     private let name: String
-    private var pipe: UnsafeMutablePointer<FILE>?
+    private let process: Subprocess
+    private let pipe: UnsafeMutablePointer<FILE>
 
     init(_ words: [String]) throws {
         self.name = words[0]
-        self.pipe = popen("exec " + words.map(\.shellQuoted).joined(separator: " "), "re")
-        guard self.pipe != nil else { throw PostgresImport.Failure(description: "\(self.name) cannot be started.") }
+        let ends = try Files.pipe()
+        defer { close(ends.writing) }
+        do { self.process = try Subprocess(words, descriptors: [nil, ends.writing]) } catch {
+            close(ends.reading)
+            throw PostgresImport.Failure(description: "\(words[0]) cannot be started: \(error.reason).")
+        }
+        self.pipe = fdopen(ends.reading, "r")
     }
 
-    deinit { if let pipe { pclose(pipe) } }
+    deinit {
+        fclose(self.pipe)
+        self.process.wait()
+    }
 
     /// Nil once it has ended with success.
     func next() throws -> [UInt8]? {
-        guard let pipe else { return nil }
         var bytes = [UInt8](repeating: 0, count: Self.pieceBytes)
-        let count = fread(&bytes, 1, Self.pieceBytes, pipe)
+        let count = fread(&bytes, 1, Self.pieceBytes, self.pipe)
         if count > 0 { return Array(bytes[..<count]) }
-        self.pipe = nil
-        guard pclose(pipe) == 0 else {
+        guard ferror(self.pipe) == 0, self.process.wait() == 0 else {
             throw PostgresImport.Failure(description: "\(self.name) has failed, so nothing is imported.")
         }
         return nil

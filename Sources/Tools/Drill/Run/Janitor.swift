@@ -1,4 +1,3 @@
-import CKintsugi
 import FoundationEssentials
 import Glibc
 import LocalCluster
@@ -14,13 +13,8 @@ package enum Janitor {
     /// Called by the driver, before it starts a node.
     package static func start(for directory: String) throws {
         flock(try Files.open(Self.lockPath(directory), O_RDWR | O_CREAT | O_CLOEXEC), LOCK_EX)
-        let words: [String] = [program(), "drill", "janitor", directory]
-        var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
-        defer { for argument in arguments { free(argument) } }
-        var process: pid_t = 0
-        let code = kintsugi_spawn_detached(words[0], &arguments, environ, "/dev/null", &process)
-        guard code == 0 else {
-            throw CommandFailure(code: 1, message: "\(words[0]) cannot be started: \(String(cString: strerror(code))).")
+        do { _ = try Subprocess.detached([program(), "drill", "janitor", directory], log: "/dev/null") } catch {
+            throw CommandFailure(code: 1, message: "\(program()) cannot be started: \(error.reason).")
         }
     }
 

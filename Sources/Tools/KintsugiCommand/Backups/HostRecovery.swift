@@ -90,7 +90,7 @@ struct HostRecovery {
                 return value
             }
         } catch {
-            if wasRunning { InstalledNode.systemctl("start --no-block") }
+            if wasRunning { InstalledNode.systemctl("start", "--no-block") }
             throw error
         }
     }

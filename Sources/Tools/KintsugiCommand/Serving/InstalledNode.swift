@@ -1,6 +1,7 @@
 import ByteText
 import Glibc
 import LocalCluster
+import Platform
 import Terminal
 
 /// The node that `kintsugi setup` has made of this host.
@@ -21,8 +22,13 @@ enum InstalledNode {
     }
 
     /// Does nothing without systemd, which prints its own errors.
-    static func systemctl(_ verb: String) {
-        guard access("/run/systemd/system", F_OK) == 0 else { return }
-        _ = popen("systemctl \(verb) kintsugi.service >&2", "w").map(pclose)
+    static func systemctl(_ words: String...) {
+        guard access("/run/systemd/system", F_OK) == 0, let input = try? Files.open("/dev/null", O_RDONLY) else {
+            return
+        }
+        defer { close(input) }
+        do { try Subprocess(["systemctl"] + words + ["kintsugi.service"], descriptors: [input, 2]).wait() } catch {
+            note("\(error)")
+        }
     }
 }

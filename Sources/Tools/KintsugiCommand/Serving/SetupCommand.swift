@@ -6,6 +6,7 @@ import Formats
 import Glibc
 import Journal
 import LocalCluster
+import Platform
 import Replication
 import Terminal
 
@@ -291,15 +292,11 @@ struct SetupCommand: ParsableCommand {
     }
 
     private static func run(_ words: String...) throws(CommandFailure) {
-        let arguments = words.map { strdup($0) } + [nil]
-        defer { for argument in arguments { free(argument) } }
-        var child: pid_t = 0
-        let code = posix_spawnp(&child, words[0], nil, nil, arguments, environ)
-        guard code == 0 else {
-            throw CommandFailure(code: 1, message: "\(words[0]) cannot be run: \(String(cString: strerror(code))).")
+        let status: Int32
+        do { status = try Subprocess(words).wait() } catch {
+            throw CommandFailure(code: 1, message: "\(words[0]) cannot be run: \(error.reason).")
         }
-        var status: Int32 = 0
-        guard waitpid(child, &status, 0) == child, status == 0 else {
+        guard status == 0 else {
             throw CommandFailure(code: 1, message: "`\(words.joined(separator: " "))` has failed.")
         }
     }

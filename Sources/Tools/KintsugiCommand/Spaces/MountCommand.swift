@@ -1,6 +1,5 @@
 import AdminAPI
 import ArgumentParser
-import CKintsugi
 import Client
 import Dispatch
 import FoundationEssentials
@@ -68,18 +67,14 @@ struct MountCommand: ParsableCommand {
     /// Returns once the space is there: whoever comes next can use it.
     private func startInBackground(at point: MountPoint) throws {
         let log = LocalCluster.absolute(self.log ?? "/tmp/kintsugi-mount-\(UInt64.random(in: 1 ... .max)).log")
-        let program = "/proc/self/exe"
-        var words: [UnsafeMutablePointer<CChar>?] =
-            (CommandLine.arguments + ["--foreground"]).map { strdup($0) } + [nil]
-        defer { for word in words { free(word) } }
         let size = LocalCluster.read(log)?.utf8.count ?? 0
-        var pid: pid_t = 0
-        let code = kintsugi_spawn_detached(program, &words, environ, log, &pid)
-        guard code == 0 else {
-            throw CommandFailure(code: 1, message: "The process cannot be started: \(String(cString: strerror(code))).")
+        let process: Subprocess
+        do {
+            process = try .detached(CommandLine.arguments + ["--foreground"], program: "/proc/self/exe", log: log)
+        } catch {
+            throw CommandFailure(code: 1, message: "The process cannot be started: \(error.reason).")
         }
-        var status: Int32 = 0
-        while waitpid(pid, &status, WNOHANG) != pid {
+        while process.isRunning {
             if point.mounted != nil {
                 print("\(self.space) is at \(point.path); `\(point.farewell)` unmounts it. Its log is \(log)")
                 return
@@ -89,7 +84,7 @@ struct MountCommand: ParsableCommand {
         let text = (LocalCluster.read(log) ?? "").utf8.dropFirst(size)
         if self.log == nil { unlink(log) }
         Self.tell(String(decoding: Array(text), as: UTF8.self))
-        throw ExitCode(status & 0x7f == 0 ? status >> 8 & 0xff : 1)
+        throw ExitCode(process.exitCode ?? 1)
     }
 
     // MARK: In the foreground

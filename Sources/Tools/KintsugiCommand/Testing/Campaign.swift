@@ -34,7 +34,7 @@ final class Campaign {
         self.goesOn = goesOn
         self.shrinks = shrinks
         self.results = Array(repeating: nil, count: runs)
-        self.pool = try WorkerPool(jobs: jobs)
+        self.pool = WorkerPool(jobs: jobs)
     }
 
     func run() throws -> CampaignResult {

@@ -1,6 +1,6 @@
-import CKintsugi
 import FoundationEssentials
 import Glibc
+import LocalCluster
 import Platform
 import Simulation
 import Terminal
@@ -8,7 +8,7 @@ import Terminal
 /// Child processes that run simulations, each one at a time; those that die are replaced.
 final class WorkerPool {
     private final class Child {
-        let pid: Int32
+        let process: Subprocess
         let input: Int32
         let output: Int32
         let errors: Int32
@@ -18,25 +18,23 @@ final class WorkerPool {
         var began = 0.0
         var isStuck = false
 
-        init(pid: Int32, input: Int32, output: Int32, errors: Int32) {
-            self.pid = pid
-            self.input = input
-            self.output = output
-            self.errors = errors
+        /// Its standard input and output are pipes; what it says before it dies goes to a file without a name.
+        init(_ program: String) throws(FileError) {
+            let (input, output) = (try Files.pipe(), try Files.pipe())
+            defer { for end in [input.reading, output.writing] { close(end) } }
+            (self.input, self.output, self.errors) = (input.writing, output.reading, try Files.unnamed(in: "/tmp"))
+            // An interrupt is for the one who asks, and what is under way comes to its end.
+            self.process = try Subprocess(
+                [program, "simulate", "--worker"], descriptors: [input.reading, output.writing, self.errors],
+                tie: .ownGroup)
         }
     }
 
-    private let program: String
+    private let path = program()
     private let jobs: Int
     private var children: [Child] = []
 
-    init(jobs: Int) throws {
-        self.jobs = jobs
-        var path = [UInt8](repeating: 0, count: 4096)
-        let count = path.withUnsafeMutableBytes { readlink("/proc/self/exe", $0.baseAddress!, $0.count) }
-        guard count > 0 else { throw CommandFailure(code: 1, message: "The path of this program is not known.") }
-        self.program = String(decoding: path[..<count], as: UTF8.self)
-    }
+    init(jobs: Int) { self.jobs = jobs }
 
     deinit {
         for child in self.children { self.end(child) }
@@ -63,10 +61,11 @@ final class WorkerPool {
             for (child, descriptor) in zip(busy, descriptors) {
                 if descriptor.revents != 0 {
                     try self.read(child, took)
-                } else if !child.isStuck, Self.processorSeconds(child.pid) - child.began > Self.patience(child.options!)
+                } else if !child.isStuck,
+                    Self.processorSeconds(child.process.id) - child.began > Self.patience(child.options!)
                 {
                     child.isStuck = true
-                    kill(child.pid, SIGKILL)
+                    kill(child.process.id, SIGKILL)
                 }
             }
             idle()
@@ -89,7 +88,7 @@ final class WorkerPool {
     private func ask(_ child: Child, _ options: SimulationOptions) {
         let line = Array((options.token + "\n").utf8)
         child.options = options
-        child.began = Self.processorSeconds(child.pid)
+        child.began = Self.processorSeconds(child.process.id)
         // Where it is dead already, the read will tell.
         _ = line.withUnsafeBytes { write(child.input, $0.baseAddress!, $0.count) }
     }
@@ -135,61 +134,20 @@ final class WorkerPool {
         return String(decoding: bytes[..<count], as: UTF8.self)
     }
 
-    // MARK: Processes
-
-    /// Its standard input and output are pipes; what it says before it dies goes to a file without a name.
     private func spawn() throws -> Child {
-        let (theirInput, input) = try Self.pipe()
-        let (output, theirOutput) = try Self.pipe()
-        var template = Array("/tmp/kintsugi-simulate-XXXXXX".utf8CString)
-        let errors = mkstemp(&template)
-        guard errors >= 0 else { throw CommandFailure(code: 1, message: "No file could be made in /tmp.") }
-        unlink(template)
-        _ = fcntl(errors, F_SETFD, FD_CLOEXEC)
-
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, theirInput, 0)
-        posix_spawn_file_actions_adddup2(&actions, theirOutput, 1)
-        posix_spawn_file_actions_adddup2(&actions, errors, 2)
-        // In a group of their own: an interrupt is for the one who asks, and what is under way comes to its end.
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
         // A stack costs seconds a crash, and schedules are shortened by crashing many times. Who wants it asks for it.
-        if getenv("SWIFT_BACKTRACE") == nil { setenv("SWIFT_BACKTRACE", "enable=no", 1) }
-        var arguments: [UnsafeMutablePointer<CChar>?] =
-            [strdup(self.program), strdup("simulate"), strdup("--worker"), nil]
-        defer { for argument in arguments { free(argument) } }
-        var pid: Int32 = 0
-        let failure = posix_spawn(&pid, self.program, &actions, &attributes, &arguments, environ)
-        close(theirInput)
-        close(theirOutput)
-        guard failure == 0 else {
-            throw CommandFailure(
-                code: 1, message: "A process could not be started: \(String(cString: strerror(failure))).")
+        setenv("SWIFT_BACKTRACE", "enable=no", 0)
+        do { return try Child(self.path) } catch {
+            throw CommandFailure(code: 1, message: "A process could not be started: \(error).")
         }
-        return Child(pid: pid, input: input, output: output, errors: errors)
-    }
-
-    /// The end to read from, and the end to write to; neither is passed on.
-    private static func pipe() throws -> (Int32, Int32) {
-        var ends: [Int32] = [0, 0]
-        guard Glibc.pipe(&ends) == 0 else { throw CommandFailure(code: 1, message: "No pipe could be made.") }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        return (ends[0], ends[1])
     }
 
     /// Ends it if it has not ended, and gives its status.
     @discardableResult private func end(_ child: Child) -> Int32 {
         close(child.input)
         close(child.output)
-        if child.options == nil { close(child.errors) } else { kill(child.pid, SIGKILL) }
-        var status: Int32 = 0
-        waitpid(child.pid, &status, 0)
-        return status
+        if child.options == nil { close(child.errors) } else { kill(child.process.id, SIGKILL) }
+        return child.process.wait()
     }
 }
 

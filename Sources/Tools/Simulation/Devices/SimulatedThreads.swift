@@ -1,5 +1,4 @@
 import Database
-import Glibc
 import Platform
 import Replication
 
@@ -8,7 +7,7 @@ import Replication
 final class SimulatedThreads: Scheduler, @unchecked Sendable {
     // @unchecked: one thread runs at a time, and semaphores stand between them.
     private final class Thread: @unchecked Sendable {
-        let mayRun = Baton()
+        let mayRun = Signal()
         /// Counts its waits: what was to end an earlier one ends no later one.
         var waits = 0
     }
@@ -19,7 +18,7 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
     private var threads: [Thread] = []
     /// Nil: the world runs.
     private var running: Thread?
-    private let worldMayRun = Baton()
+    private let worldMayRun = Signal()
     private var clock: Nanoseconds = 0
     private(set) var isDead = false
     /// What a thread has found: the world throws it.
@@ -41,11 +40,11 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
         let thread = Thread()
         self.threads.append(thread)
         let isStarted = startThread(stackBytes: 1 << 20) {
-            thread.mayRun.take()
+            thread.mayRun.wait()
             body()
             self.threads.removeAll { $0 === thread }
             thread.waits += 1
-            self.worldMayRun.give()
+            self.worldMayRun.raise()
         }
         invariant(isStarted, "no thread can be started")
         self.wake(thread, after: 0)
@@ -69,8 +68,8 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
             let now = self.node.instant(at: self.world.now).nanoseconds
             self.wake(thread, after: max(deadline.nanoseconds, now) - now)
         }
-        self.worldMayRun.give()
-        thread.mayRun.take()
+        self.worldMayRun.raise()
+        thread.mayRun.wait()
     }
 
     /// As the process's own event: not while it is paused, nor after its end.
@@ -94,8 +93,8 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
     private func run(_ thread: Thread) {
         thread.waits += 1
         self.running = thread
-        thread.mayRun.give()
-        self.worldMayRun.take()
+        thread.mayRun.raise()
+        self.worldMayRun.wait()
         self.running = nil
     }
 
@@ -104,19 +103,4 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
         self.isDead = true
         while let thread = self.threads.first { self.run(thread) }
     }
-}
-
-private final class Baton: @unchecked Sendable {
-    // @unchecked: a semaphore is made for use by several threads, and stays where it is for this object's life.
-    private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
-
-    init() { sem_init(self.semaphore, 0, 0) }
-
-    deinit {
-        sem_destroy(self.semaphore)
-        self.semaphore.deallocate()
-    }
-
-    func give() { sem_post(self.semaphore) }
-    func take() { while sem_wait(self.semaphore) != 0 {} }
 }

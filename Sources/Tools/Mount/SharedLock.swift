@@ -1,26 +1,5 @@
 import Glibc
 
-/// Held while the cluster is asked, so it is one of the system's, on which threads wait.
-final class Lock: @unchecked Sendable {
-    private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
-
-    init() { pthread_mutex_init(self.mutex, nil) }
-
-    deinit {
-        pthread_mutex_destroy(self.mutex)
-        self.mutex.deallocate()
-    }
-
-    func lock() { pthread_mutex_lock(self.mutex) }
-    func unlock() { pthread_mutex_unlock(self.mutex) }
-
-    func withLock<Result, Failure: Error>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
-        self.lock()
-        defer { self.unlock() }
-        return try body()
-    }
-}
-
 /// Many threads have it together, or one alone. Who waits for it alone comes before those who come later: so no thread may take it
 /// twice.
 final class SharedLock: @unchecked Sendable {
