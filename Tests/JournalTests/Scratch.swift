@@ -40,7 +40,7 @@ final class Scratch: Sendable {
 /// Collects what a thread reports, and waits for it.
 final class Collected<Item: Sendable>: Sendable {
     private let state = Mutex<[Item]>([])
-    private let signal = Semaphore()
+    private let signal = Signal()
 
     func add(_ item: Item) {
         self.state.withLock { $0.append(item) }
@@ -54,15 +54,6 @@ final class Collected<Item: Sendable>: Sendable {
             if items.count >= count { return items }
             self.signal.wait()
         }
-    }
-
-    private final class Semaphore: @unchecked Sendable {
-        // @unchecked: a semaphore is made for use by several threads.
-        private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
-        init() { sem_init(self.semaphore, 0, 0) }
-        deinit { self.semaphore.deallocate() }
-        func raise() { sem_post(self.semaphore) }
-        func wait() { while sem_wait(self.semaphore) != 0 {} }
     }
 }
 

@@ -127,21 +127,13 @@ import Testing
 
     /// The thread hangs in a write, as on a disk that does not answer.
     @Test func aDiskThatNeverAnswersDoesNotHoldUpTheEnd() throws {
-        let gate = Gate()
+        let gate = Signal()
         let thread = JoinableThread()
         thread.start(name: "stuck") { gate.wait() }
         #expect(!thread.join(within: .milliseconds(50)))
-        gate.open()
+        gate.raise()
         let other = JoinableThread()
         other.start(name: "quick") {}
         #expect(other.join(within: .seconds(10)))
-    }
-
-    private final class Gate: @unchecked Sendable {
-        // @unchecked: a semaphore is made for use by several threads.
-        private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
-        init() { sem_init(self.semaphore, 0, 0) }
-        func wait() { while sem_wait(self.semaphore) != 0 {} }
-        func open() { sem_post(self.semaphore) }
     }
 }

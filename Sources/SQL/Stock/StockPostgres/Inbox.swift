@@ -1,5 +1,5 @@
 import Glibc
-import PostgresRelay
+import Platform
 import Synchronization
 
 /// Messages for a thread that sleeps in a `Poller`. A byte in a pipe wakes it, and is written only while it sleeps.
@@ -18,14 +18,8 @@ final class Inbox<Message: Sendable>: Sendable {
     private let state = Mutex(State())
 
     init() throws {
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw Failure(call: "pipe") }
-        for end in ends {
-            _ = fcntl(end, F_SETFD, FD_CLOEXEC)
-            _ = fcntl(end, F_SETFL, O_NONBLOCK)
-        }
-        self.descriptor = ends[0]
-        self.writingEnd = ends[1]
+        (self.descriptor, self.writingEnd) = try Files.pipe()
+        for end in [self.descriptor, self.writingEnd] { _ = fcntl(end, F_SETFL, O_NONBLOCK) }
     }
 
     // MARK: Other threads
