@@ -137,8 +137,8 @@ let stock = folder(
     "SQL/Stock",
     [
         layer("PostgresAccess", ["Accounts", "ByteText", "PostgresMessages", "SQLText"]),
-        layer("PostgresFailover", ["AdminAPI", "ByteText", "Formats", "PostgresMessages", "Replication"]),
-        layer("PostgresSimulation", ["AdminAPI", "PostgresFailover", "Replication"]),
+        layer("PostgresFailover", ["AdminAPI", "ByteText", "Catalog", "Formats", "PostgresMessages", "Replication"]),
+        layer("PostgresSimulation", ["AdminAPI", "Catalog", "PostgresFailover", "Replication"]),
         layer(
             "StockPostgres",
             [
@@ -222,7 +222,8 @@ let tools = folder(
         layer(
             "Console",
             [
-                "Accounts", "AdminAPI", "Authentication", "ByteText", "Client", "ConsoleAssets", "Digests", "Listening",
+                "Accounts", "AdminAPI", "Authentication", "ByteText", "Catalog", "Client", "ConsoleAssets", "Digests",
+                "Listening",
                 "Platform", "TLS", "Telemetry", "Terminal", logging, .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
         .target(name: "ConsoleAssets", exclude: ["web"]),
@@ -233,7 +234,8 @@ let tools = folder(
         layer(
             "Drill",
             [
-                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Client", "Console", "Formats", "Journal", "LocalCluster",
+                "AdminAPI", "Bench", "ByteText", "CKintsugi", "Catalog", "Client", "Console", "Formats", "Journal",
+                "LocalCluster",
                 "Platform", "Replication", "Terminal", "Transport",
             ] + nio + collections),
         layer(

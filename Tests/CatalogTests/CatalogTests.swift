@@ -7,9 +7,9 @@ import Testing
 
     private func account(
         _ observer: UInt32, episode: UInt64 = 1, at milliseconds: UInt64 = 1000,
-        _ change: (inout Incident.Account) -> Void = { _ in }
-    ) -> Incident.Account {
-        var account = Incident.Account(
+        _ change: (inout LegacyRecord.Account) -> Void = { _ in }
+    ) -> LegacyRecord.Account {
+        var account = LegacyRecord.Account(
             observer: NodeID(observer), episode: episode,
             detected: WallTime(nanoseconds: .milliseconds(milliseconds)), window: .milliseconds(20))
         change(&account)
@@ -17,10 +17,10 @@ import Testing
     }
 
     private func report(
-        _ account: Incident.Account, node: UInt32 = 3, run: Run = 7, cause: Incident.Cause = .killed,
+        _ account: LegacyRecord.Account, node: UInt32 = 3, run: Run = 7, cause: Incident.Cause = .killed,
         isPlanned: Bool = false
-    ) -> Incident {
-        Incident(kind: .node, cause: cause, node: NodeID(node), run: run, isPlanned: isPlanned, accounts: [account])
+    ) -> LegacyRecord {
+        LegacyRecord(kind: .node, cause: cause, node: NodeID(node), run: run, isPlanned: isPlanned, accounts: [account])
     }
 
     @Test func aNewDisksRunIsNotTheOldDisksRunOfThatNumber() {
@@ -28,7 +28,7 @@ import Testing
         let stop = self.account(1) { ($0.repair, $0.closed) = (.milliseconds(800), .milliseconds(800)) }
         self.apply(self.report(stop, run: 1, cause: .stopped, isPlanned: true), to: catalog)
         self.apply(self.report(self.account(1, episode: 2, at: 3600), run: 1), to: catalog)
-        #expect(catalog.faults().map(\.cause) == ["stopped", "killed"])
+        #expect(catalog.incidents().map(\.cause) == [.stopped, .killed])
     }
 
     @Test func aBriefSilenceElsewhereDoesNotHideWhoWasIsolated() {
@@ -40,7 +40,7 @@ import Testing
             }
             self.apply(self.report(account, node: node, cause: .silent), to: catalog)
         }
-        #expect(catalog.faults().map(\.nodes) == [[NodeID(3)]])
+        #expect(catalog.incidents().map(\.nodes) == [[NodeID(3)]])
     }
 
     @Test func aLinkThatFailsAgainIsAnotherFault() {
@@ -50,11 +50,11 @@ import Testing
                 ($0.isDetailed, $0.back) = (true, .seconds(1))
             }
             self.apply(
-                Incident(
+                LegacyRecord(
                     kind: .network, cause: .noAnswer, node: NodeID(3), run: 1, isPlanned: false, accounts: [account]),
                 to: catalog)
         }
-        #expect(catalog.faults().count == 2)
+        #expect(catalog.incidents().count == 2)
     }
 
     @Test func aRestartWithAFullDiskIsOneFaultThatLastsUntilThereIsRoom() {
@@ -64,17 +64,17 @@ import Testing
                 $0.repair = seconds.map { .seconds($0) }
                 $0.closed = $0.repair
             }
-            let incident = Incident(
+            let incident = LegacyRecord(
                 kind: .data, cause: .diskFull, node: NodeID(3), run: run, isPlanned: false, accounts: [account])
             self.apply(incident, to: catalog)
         }
         report(run: 1, from: 1, seconds: 9)
         report(run: 2, from: 11, seconds: nil)
-        #expect(catalog.faults().map(\.closed) == [nil])
+        #expect(catalog.incidents().map(\.back) == [nil])
         report(run: 2, from: 11, seconds: 20)
-        #expect(catalog.faults().map(\.closed) == [.seconds(30)])
+        #expect(catalog.incidents().map(\.back) == [.seconds(30)])
         report(run: 3, from: 100, seconds: 1)
-        #expect(catalog.faults().count == 2)
+        #expect(catalog.incidents().count == 2)
     }
 
     /// Nodes with the program of before read a snapshot as long as one of them may be there.
@@ -93,17 +93,15 @@ import Testing
     }
 
     @discardableResult
-    private func apply(_ incident: Incident, to catalog: CatalogMachine) -> Bool {
+    private func apply(_ incident: LegacyRecord, to catalog: CatalogMachine) -> Bool {
         CatalogCommand.report(incident).encoded().withUnsafeBytes { catalog.take($0) }
     }
 
     private func json(_ catalog: CatalogMachine) -> String {
-        var out: [UInt8] = []
-        catalog.incidentsJSON(into: &out)
-        return String(decoding: out, as: UTF8.self)
+        String(decoding: catalog.json(of: catalog.incidents()), as: UTF8.self)
     }
 
-    private func random(_ random: inout Random) -> Incident {
+    private func random(_ random: inout Random) -> LegacyRecord {
         func maybe() -> UInt64? {
             random.chance(1, in: 2) ? [0, 5, random.next() >> 30, random.next(), .max - 1][Int(random.below(5))] : nil
         }
@@ -142,11 +140,12 @@ import Testing
         let bytes = [9] + incident.encoded()
         bytes.withUnsafeBytes { raw in
             var offset = 1
-            #expect(Incident(raw, at: &offset) == incident, "seed \(seed)")
+            #expect(LegacyRecord(raw, at: &offset) == incident, "seed \(seed)")
             #expect(offset == raw.count)
             for count in 1..<raw.count {
                 var offset = 1
-                #expect(Incident(UnsafeRawBufferPointer(rebasing: raw[..<count]), at: &offset) == nil, "\(count) bytes")
+                #expect(
+                    LegacyRecord(UnsafeRawBufferPointer(rebasing: raw[..<count]), at: &offset) == nil, "\(count) bytes")
             }
         }
     }
@@ -170,7 +169,7 @@ import Testing
             let outcomes = command.withUnsafeBytes { (one.take($0), other.take($0)) }
             #expect(outcomes.0 == outcomes.1)
         }
-        #expect(one.digest == other.digest && one.incidents == other.incidents)
+        #expect(one.digest == other.digest && one.legacy == other.legacy)
         #expect(JSONCheck.isValid(self.json(one)), "seed \(seed): \(self.json(one))")
     }
 
@@ -190,7 +189,7 @@ import Testing
         silence(2, of: 3, at: 200_010)
         silence(3, of: 1, episode: 2, at: 200_020)
         silence(3, of: 2, episode: 3, at: 200_030)
-        #expect(catalog.incidents.count == 4)
+        #expect(catalog.legacy.count == 4)
         #expect(self.json(catalog).split(separator: "\"detected\"").count == 1 + 2, "\(self.json(catalog))")
     }
 
@@ -198,10 +197,10 @@ import Testing
         let catalog = CatalogMachine(hashKey: Self.key)
         #expect(self.apply(self.report(self.account(1)), to: catalog))
         #expect(self.apply(self.report(self.account(2, at: 990)), to: catalog))
-        #expect(catalog.incidents.count == 1 && catalog.incidents[0].accounts.count == 2)
-        #expect(catalog.incidents[0].authority.observer == NodeID(2), "the first to suspect")
+        #expect(catalog.legacy.count == 1 && catalog.legacy[0].accounts.count == 2)
+        #expect(catalog.legacy[0].authority.observer == NodeID(2), "the first to suspect")
         // The one that ended the outage counts, whenever it comes.
-        let change = Incident.GroupChange(group: .default, from: NodeID(3), to: NodeID(1), term: 4)
+        let change = LegacyRecord.GroupChange(group: .default, from: NodeID(3), to: NodeID(1), term: 4)
         self.apply(
             self.report(
                 self.account(1) {
@@ -209,17 +208,17 @@ import Testing
                     $0.changes = [change]
                     $0.repair = .milliseconds(40)
                 }), to: catalog)
-        #expect(catalog.incidents.count == 1 && catalog.incidents[0].accounts.count == 2)
-        #expect(catalog.incidents[0].authority.observer == NodeID(1))
-        #expect(catalog.incidents[0].repair == .milliseconds(40) && catalog.incidents[0].changes == [change])
+        #expect(catalog.legacy.count == 1 && catalog.legacy[0].accounts.count == 2)
+        #expect(catalog.legacy[0].authority.observer == NodeID(1))
+        #expect(catalog.legacy[0].repair == .milliseconds(40) && catalog.legacy[0].changes == [change])
     }
 
     /// Nodes 1 and 2 came to lead a group each, and know of each other's: each change stands there once, and the time is that of
     /// the first who saw both. Node 4 only followed, and suspected late.
     @Test func changesAreToldOnce() {
         let catalog = CatalogMachine(hashKey: Self.key)
-        let system = Incident.GroupChange(group: .system, from: NodeID(3), to: NodeID(1), term: 4)
-        let cache = Incident.GroupChange(group: .default, from: NodeID(3), to: NodeID(2), term: 4)
+        let system = LegacyRecord.GroupChange(group: .system, from: NodeID(3), to: NodeID(1), term: 4)
+        let cache = LegacyRecord.GroupChange(group: .default, from: NodeID(3), to: NodeID(2), term: 4)
         for (observer, repair) in [(4, 1), (1, 9), (2, 7)] as [(UInt32, UInt64)] {
             let account = self.account(observer) {
                 $0.affected = [.system, .default]
@@ -228,8 +227,8 @@ import Testing
             }
             self.apply(self.report(account), to: catalog)
         }
-        #expect(catalog.incidents.map(\.changes) == [[system, cache]])
-        #expect(catalog.incidents[0].authority.observer == NodeID(2) && catalog.incidents[0].repair == .milliseconds(7))
+        #expect(catalog.legacy.map(\.changes) == [[system, cache]])
+        #expect(catalog.legacy[0].authority.observer == NodeID(2) && catalog.legacy[0].repair == .milliseconds(7))
     }
 
     @Test func otherFaults() {
@@ -237,15 +236,15 @@ import Testing
         self.apply(self.report(self.account(1)), to: catalog)
         self.apply(self.report(self.account(1, episode: 2), node: 2), to: catalog)
         self.apply(self.report(self.account(1, episode: 3), run: 8), to: catalog)
-        #expect(catalog.incidents.count == 3)
+        #expect(catalog.legacy.count == 3)
     }
 
     @Test func plannedStaysPlanned() {
         let catalog = CatalogMachine(hashKey: Self.key)
         self.apply(self.report(self.account(3), cause: .stopped, isPlanned: true), to: catalog)
         self.apply(self.report(self.account(1)), to: catalog)
-        #expect(catalog.incidents.count == 1)
-        #expect(catalog.incidents[0].isPlanned && catalog.incidents[0].cause == .stopped)
+        #expect(catalog.legacy.count == 1)
+        #expect(catalog.legacy[0].isPlanned && catalog.legacy[0].cause == .stopped)
     }
 
     /// 1. C is paused. A sees its end at 2 s, B is late and sees it at 4 s.
@@ -254,10 +253,10 @@ import Testing
         let catalog = CatalogMachine(hashKey: Self.key)
         self.apply(self.report(self.account(1) { $0.closed = .seconds(1) }, cause: .silent), to: catalog)
         self.apply(self.report(self.account(2) { $0.closed = .seconds(3) }, cause: .silent), to: catalog)
-        #expect(catalog.incidents.count == 1)
+        #expect(catalog.legacy.count == 1)
         self.apply(self.report(self.account(3, at: 3000), cause: .stopped, isPlanned: true), to: catalog)
-        #expect(catalog.incidents.count == 2)
-        #expect(catalog.incidents[0].cause == .silent && !catalog.incidents[0].isPlanned)
+        #expect(catalog.legacy.count == 2)
+        #expect(catalog.legacy[0].cause == .silent && !catalog.legacy[0].isPlanned)
     }
 
     /// 1. A and B suspect C, and A sees the end of it. B, which does not yet, suspects C again: another fault, of the same run.
@@ -267,10 +266,10 @@ import Testing
         self.apply(self.report(self.account(1)), to: catalog)
         self.apply(self.report(self.account(2)), to: catalog)
         self.apply(self.report(self.account(2, episode: 2, at: 2000)), to: catalog)
-        #expect(catalog.incidents.count == 2)
+        #expect(catalog.legacy.count == 2)
         self.apply(self.report(self.account(1) { $0.closed = .seconds(1) }), to: catalog)
-        #expect(catalog.incidents.map(\.accounts.count) == [2, 1])
-        #expect(catalog.incidents[0].accounts[0].closed == .seconds(1))
+        #expect(catalog.legacy.map(\.accounts.count) == [2, 1])
+        #expect(catalog.legacy[0].accounts[0].closed == .seconds(1))
     }
 
     /// A led the system group and saw C go; then its disk was lost, with all that it knew.
@@ -278,14 +277,14 @@ import Testing
         let catalog = CatalogMachine(hashKey: Self.key)
         self.apply(self.report(self.account(1) { $0.ledSystem = true }), to: catalog)
         self.apply(self.report(self.account(2)), to: catalog)
-        #expect(catalog.incidents[0].closed == nil)
+        #expect(catalog.legacy[0].closed == nil)
         self.apply(
             self.report(
                 self.account(2) {
                     $0.repair = .seconds(1)
                     $0.closed = .seconds(1)
                 }), to: catalog)
-        #expect(catalog.incidents[0].repair == .seconds(1) && catalog.incidents[0].closed == .seconds(1))
+        #expect(catalog.legacy[0].repair == .seconds(1) && catalog.legacy[0].closed == .seconds(1))
     }
 
     /// An observer that died begins again from what it had written down, which may be less than it had told.
@@ -305,15 +304,15 @@ import Testing
         self.apply(self.report(late), to: catalog)
         #expect(catalog.has(self.report(early)) && catalog.has(self.report(late)))
         self.apply(self.report(early), to: catalog)
-        #expect(catalog.incidents.map(\.accounts) == [[late]])
+        #expect(catalog.legacy.map(\.accounts) == [[late]])
         let end = self.account(1) {
             $0.affected = [.default]
             $0.closed = .seconds(2)
         }
         #expect(!catalog.has(self.report(end)), "that is news")
         self.apply(self.report(end), to: catalog)
-        #expect(catalog.incidents.count == 1 && catalog.incidents[0].closed == .seconds(2))
-        #expect(catalog.incidents[0].repair == .milliseconds(40))
+        #expect(catalog.legacy.count == 1 && catalog.legacy[0].closed == .seconds(2))
+        #expect(catalog.legacy[0].repair == .milliseconds(40))
     }
 
     @Test func theNewestAreKept() {
@@ -322,8 +321,8 @@ import Testing
         for run in 1...count {
             self.apply(self.report(self.account(1, episode: UInt64(run)), run: Run(run)), to: catalog)
         }
-        #expect(catalog.incidents.count == 100)
-        #expect(catalog.incidents.first?.run == 6 && catalog.incidents.last?.run == Run(count))
+        #expect(catalog.legacy.count == 100)
+        #expect(catalog.legacy.first?.run == 6 && catalog.legacy.last?.run == Run(count))
         #expect(self.json(catalog).hasPrefix("{\"incidents\":[{\"id\":6,"))
     }
 
@@ -346,7 +345,7 @@ import Testing
         let bytes = catalog.snapshot()
         #expect(CatalogMachine(hashKey: Self.key).digest != catalog.digest)
         let other = try self.restored(bytes)
-        #expect(other.incidents == catalog.incidents && other.digest == catalog.digest && other.snapshot() == bytes)
+        #expect(other.legacy == catalog.legacy && other.digest == catalog.digest && other.snapshot() == bytes)
         #expect(self.json(other) == self.json(catalog))
         // Goes on alike.
         let next = self.random(&random)

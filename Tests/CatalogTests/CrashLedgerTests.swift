@@ -78,7 +78,7 @@ struct CrashLedgerTests {
         }
         try catalog.snapshot().withUnsafeBytes { try copy.restore($0) }
         #expect(copy.crashes == catalog.crashes)
-        #expect(copy.faults().map(\.cause) == (version == 9 ? ["crashed"] : []))
+        #expect(copy.incidents().map(\.cause.text) == (version == 9 ? ["crashed"] : []))
         #expect(copy.tails.listed.count == (version == 9 ? 1 : 0))
     }
 }

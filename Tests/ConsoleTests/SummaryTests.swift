@@ -32,7 +32,7 @@ func failover(writesLost: String) -> [LedgerEntry] {
         "actions":["repaired salaries.pdf"],
         "groups":[{"group":"default","from":2,"to":1,"term":2,"writes_lost":\(writesLost),"writes_lost_max":1000}]}]}
         """
-    return LedgerEntry.list(Array(json.utf8))
+    return LedgerEntry.list(json.utf8)!
 }
 
 @Suite struct SummaryTests {

@@ -154,6 +154,6 @@ def test_dropping_a_space_does_not_turn_an_unknown_loss_into_none(cluster):
 
     assert eventually("the failover", failovers)[-1]["writes_lost"] is None
     space(cluster, "drop jobs")
-    eventually("the drop", lambda: failovers()[-1]["group"] != "jobs")
+    eventually("the drop", lambda: failovers()[-1].get("space_dropped"))
     assert failovers()[-1]["writes_lost"] is None
     assert "nothing lost" not in cluster.say("incidents").splitlines()[-1]

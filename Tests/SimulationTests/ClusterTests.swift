@@ -228,7 +228,7 @@ import Testing
         case .sealsHalves: [.transactionsAreWhole]
         case .namesUnsyncedPages: [.snapshotReadable]
         case .takesSilenceForNo: [.refusedNeverApplied]
-        case .forgetsIncidents: [.liveness]
+        case .forgetsIncidents: [.factsKept]
         case .takesTheLeadersWord: [.equalStates, .noAcknowledgedWriteLost, .exactlyOnce, .linearizability]
         case .cutsAtBadChecksum: [.durableStateSurvives]
         case .deniesHoles:
@@ -246,7 +246,8 @@ import Testing
         case .hearsNoDoubt: [.majorityServes, .cutOffNodesRefuse]
         case .missesNoStranger, .fixesTimeouts, .keepsMutePrimaries: [.majorityServes]
         case .showsRetriedWrites: [.lostWritesListed]
-        case .missesOwnAbsence: [.faultsRecorded]
+        case .missesOwnAbsence, .swallowsFaults, .infersOutages, .reportsFromEachPart: [.faultsRecorded]
+        case .reportsFromReplay: [.nothingInvented]
         case .keepsClients: [.cutOffNodesRefuse]
         case .missesNoSegment, .restoresAnyLog:
             [.durableStateSurvives, .leaderCompleteness, .committedEntriesStay, .noAcknowledgedWriteLost, .logMatching]

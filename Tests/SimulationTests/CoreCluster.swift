@@ -117,7 +117,6 @@ final class CoreCluster {
         configuration.register = disk.register
         configuration.peerRuns = disk.peerRuns ?? PeerRuns()
         configuration.openIncidents = disk.openIncidents.map { OpenIncidents(file: $0)! } ?? OpenIncidents()
-        configuration.boot = 1
         configuration.maxQueuedBytes = self.maxQueuedBytes
         configuration.wall = self.wall(node)
         configuration.checkpointInterval = self.checkpointInterval
@@ -506,7 +505,7 @@ final class CoreCluster {
         self.cores.keys.sorted().filter { self.cores[$0]!.inspect(group)?.role == .leader }
     }
 
-    func isReady(_ nodes: UInt32...) -> Bool { nodes.allSatisfy { self.cores[$0]?.reporter.isReady ?? false } }
+    func isReady(_ nodes: UInt32...) -> Bool { nodes.allSatisfy { self.cores[$0]?.health.isReady ?? false } }
 
     func voters(_ node: UInt32, _ group: GroupID = .default) -> [MemberID] {
         self.cores[node]?.inspect(group)?.voters ?? []

@@ -17,9 +17,9 @@ import Testing
         try #require(self.cluster.leaders() == [1] && self.cluster.leaders(.system) == [1])
     }
 
-    private func faults(_ count: Int = 1) throws -> [DiagnosedFault] {
+    private func faults(_ count: Int = 1) throws -> [Incident] {
         self.cluster.run(.seconds(6))
-        let faults = self.cluster.cores[2]!.faults()
+        let faults = self.cluster.cores[2]!.incidents()
         try #require(faults.count == count, "\(faults.map(\.cause))")
         return faults
     }
@@ -69,6 +69,22 @@ import Testing
         #expect(try self.faults(2).map { self.seconds($0.outage) } == [10, 10])
     }
 
+    @Test func aHandoverIsAFailoverAndNoIncident() throws {
+        _ = self.cluster.cores[1]!.table.transfer(.default, to: NodeID(3))
+        _ = try self.faults(0)
+        let failover = try #require(self.cluster.cores[2]!.ledger.failovers(of: .default).last)
+        #expect([failover.from, failover.to] == [NodeID(1), NodeID(3)] && failover.loss.isNone)
+    }
+
+    @Test func aFaultClosesWhileAnotherNodeIsAway() throws {
+        self.cluster.stop(3)
+        self.cluster.run(.seconds(5))
+        self.cluster.stop(1)
+        self.cluster.run(.seconds(2))
+        self.cluster.start(1)
+        #expect(try self.faults(2).map { $0.state == .closed } == [false, true])
+    }
+
     @Test func twoLostDisksStayOpenAtTheSurvivor() {
         self.cluster.stop(2, 3)
         for node: UInt32 in 2...3 { self.cluster.wipe(node) }
@@ -85,7 +101,7 @@ import Testing
         self.cluster.reach = [[1, 2, 3]]
         let after = try self.faults()[0]
         #expect(during.kind == .node && after.kind == .network && after.id == during.id)
-        #expect(after.cause == "isolated" && after.nodes == [NodeID(3)] && after.outage == nil)
+        #expect(after.cause == .isolated && after.nodes == [NodeID(3)] && after.outage == nil)
     }
 
     @Test func aFaultSoonAfterAnotherIsListedSeparately() throws {
@@ -95,7 +111,7 @@ import Testing
             self.cluster.reach = [[1, 2, 3]]
             self.cluster.run(.seconds(1))
         }
-        #expect(try self.faults(2).map(\.cause) == ["isolated", "isolated"])
+        #expect(try self.faults(2).map(\.cause) == [.isolated, .isolated])
     }
 
     @Test func fullDisksHaveTheirRealOutage() throws {
@@ -107,7 +123,7 @@ import Testing
             core.journalRecovered()
         }
         for fault in try self.faults(3) {
-            #expect(fault.cause == "disk full" && (9...11).contains(self.seconds(fault.outage) ?? 0))
+            #expect(fault.cause == .diskFull && (9...11).contains(self.seconds(fault.outage) ?? 0))
         }
     }
 }

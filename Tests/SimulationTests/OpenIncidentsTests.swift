@@ -1,4 +1,5 @@
 import Catalog
+import Formats
 import NodeCore
 import Replication
 import Simulation
@@ -69,7 +70,7 @@ import Testing
         cluster.run(.seconds(1))
         let bytes = try #require(cluster.disks[1]!.openIncidents)
         let file = try #require(OpenIncidents(file: bytes))
-        #expect(file.file == bytes && file.words.count == 1)
+        #expect(file.file == bytes && file.facts.conditions.all.count == 1)
         #expect(OpenIncidents(file: bytes + [1, 2, 3]) == file, "it was longer before")
         for count in 0..<bytes.count { #expect(OpenIncidents(file: Array(bytes[..<count])) == nil) }
         for at in bytes.indices {
@@ -79,25 +80,16 @@ import Testing
         }
     }
 
-    /// 1. A, which led, is gone. B wins term 2, and node 3, which knows that, term 3 before B has committed anything.
-    /// 2. Writes go on from there, not when A is back.
-    @Test(arguments: [2, 3]) func twoElectionsAreOneChange(observer: UInt32) {
-        func after(_ time: UInt64) -> Instant { Instant(nanoseconds: .seconds(1) + .milliseconds(time)) }
-        var tracker = IncidentTracker(me: NodeID(observer), run: 1)
-        tracker.suspected(
-            NodeID(1), run: 1, cause: .killed, lastGood: after(0), led: [(.default, 1)], now: after(10),
-            wall: WallTime(nanoseconds: .seconds(9)))
-        if observer == 2 {
-            tracker.ledElsewhere(.default, by: NodeID(3), term: 3, hasCommitted: true, now: after(15))
-        } else {
-            tracker.ledElsewhere(.default, by: NodeID(2), term: 2, hasCommitted: false, now: after(12))
-            tracker.committed(in: .default, term: 3, now: after(15))
+    @Test func theFileOfAnEarlierReleaseIsContinued() throws {
+        let account = LegacyRecord.Account(
+            observer: NodeID(1), episode: 7, detected: WallTime(nanoseconds: 9), window: 0)
+        let record = LegacyRecord(
+            kind: .node, cause: .stopped, node: NodeID(1), run: 1, isPlanned: true, accounts: [account])
+        // The boot, one incident, its two times, and one group without a leader.
+        let head: [UInt8] = [(8, 5), (4, 1), (16, 3), (4, 1), (16, 1)].flatMap {
+            [$1] + [UInt8](repeating: 0, count: $0 - 1)
         }
-        let catalog = CatalogMachine(hashKey: HashKey(ClusterID(high: 1, low: 2)))
-        for report in tracker.takeReports(now: after(20), taken: 0, evenIfNotNoted: true) {
-            _ = report.withUnsafeBytes { catalog.take($0) }
-        }
-        #expect(catalog.incidents.map(\.repair) == [.milliseconds(5)])
-        #expect(catalog.incidents.flatMap(\.changes).map(\.to) == [NodeID(3)])
+        let file = try #require(OpenIncidents(file: IncidentsEnvelope.close(head + record.encoded(), number: 4)))
+        #expect(file.facts.conditions.all == record.conditions && file.number == 4)
     }
 }

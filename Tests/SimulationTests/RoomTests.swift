@@ -146,7 +146,9 @@ import Testing
         var episode = FullDiskEpisode()
         func hasEnded(isFull: Bool, megabytes: Int, second: UInt64) -> Bool {
             let room = DiskRoom(free: megabytes << 20, total: 1 << 30, wantedMargin: 0)
-            return episode.hasEnded(isFull: isFull, room: room, now: Instant(nanoseconds: .seconds(second)))
+            let wasOpen = episode.isOpen
+            episode.follow(isFull: isFull, room: room, now: Instant(nanoseconds: .seconds(second)))
+            return wasOpen && !episode.isOpen
         }
         for second in UInt64(0)...60 { #expect(!hasEnded(isFull: second % 10 == 0, megabytes: 5, second: second)) }
         #expect(hasEnded(isFull: false, megabytes: 5, second: 90))

@@ -16,7 +16,7 @@ package enum AdminResponse: Equatable, Sendable {
     case nodePlan(NodePlan)
     /// The file that a new node starts from. It is text, not JSON, and holds the cluster's secrets.
     case joinFile(String)
-    /// An `IncidentList`, encoded by the catalog.
+    /// A list of incidents, encoded by the catalog.
     case incidents(json: [UInt8])
     /// A `QuarantineList`, encoded by the catalog.
     case quarantine(json: [UInt8])

@@ -64,6 +64,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var protected: Bool?
     /// While a restore builds it: the space whose place it is to take.
     package var replaces: String?
+    /// Only in the reply to `SpaceRequest.find`.
+    package var availability: AvailabilityInfo?
 
     package init(
         name: String, kind: KindName, number: Int? = nil, strategy: StrategyName, copies: Int, min_copies: Int,

@@ -3,7 +3,7 @@ package import Replication
 /// Commands of the system group. A command is u8 kind, body.
 package enum CatalogCommand: Sendable {
     /// A fault as one observer knows it so far: an incident with one account.
-    case report(Incident)
+    case report(LegacyRecord)
     /// Answered with the space, as `drop` is.
     case create(SpaceTable.Wish)
     case drop(name: String)
@@ -37,9 +37,11 @@ package enum CatalogCommand: Sendable {
     case protect(name: String, isOn: Bool)
     /// From version 8 on. 0 removes the limit. Answered with the space.
     case setDiskQuota(name: String, bytes: UInt64)
-    /// From version 9 on, as is the next. It becomes an incident, with these actions.
+    /// From version 9 on, as are the rest. It becomes an incident, with these actions.
     case crashed(CrashLedger.Crash, summary: [String])
     case halt(CrashLedger.Command, CrashLedger.Change)
+    case facts(Ledger.Report)
+    case closeIncidents([Ledger.Closure])
 
     /// A command's first byte. The numbers are in the log for ever.
     enum Opcode: UInt8 {
@@ -67,6 +69,8 @@ package enum CatalogCommand: Sendable {
         case alterWithReads = 24
         case crashed = 25
         case halt = 26
+        case facts = 27
+        case closeIncidents = 28
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -86,6 +90,7 @@ package enum CatalogCommand: Sendable {
             case .setDiskQuota: .diskQuotas
             case .alterWithReads: .readLeases
             case .crashed, .halt: .crashContainment
+            case .facts, .closeIncidents: .ledgerFacts
             }
         }
     }
@@ -117,6 +122,8 @@ package enum CatalogCommand: Sendable {
         case .setDiskQuota: .setDiskQuota
         case .crashed: .crashed
         case .halt: .halt
+        case .facts: .facts
+        case .closeIncidents: .closeIncidents
         }
     }
 
@@ -126,6 +133,10 @@ package enum CatalogCommand: Sendable {
         switch self {
         case .report(let incident):
             return out.bytes + incident.encoded()
+        case .facts(let report):
+            return out.bytes + LedgerCoder.encode(report)
+        case .closeIncidents(let closures):
+            return out.bytes + LedgerCoder.encode(closures)
         case .create(let wish):
             out.put(wish)
             if let name = wish.replaces { out.put(name) }

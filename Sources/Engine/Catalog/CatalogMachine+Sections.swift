@@ -7,6 +7,7 @@ extension CatalogMachine {
         case backups = 14
         case layout = 15
         case crashes = 25
+        case ledger = 27
     }
 
     var encodedSections: [UInt8] {
@@ -18,6 +19,7 @@ extension CatalogMachine {
             case .backups: if self.backups != BackupRecord() { self.backups.encode(into: &body) }
             case .layout: if self.layout != Layout() { self.layout.encode(into: &body) }
             case .crashes: if self.crashes != CrashLedger() { self.crashes.encode(into: &body) }
+            case .ledger: if self.takesFacts { out.put(section: section.rawValue, LedgerCoder.encode(self.ledger)) }
             }
             if !body.bytes.isEmpty { out.put(section: section.rawValue, body.bytes) }
         }
@@ -42,6 +44,9 @@ extension CatalogMachine {
             case .crashes:
                 guard let crashes = CrashLedger(&body) else { throw Malformed() }
                 self.crashes = crashes
+            case .ledger:
+                guard let ledger: Ledger = LedgerCoder.decode(&body) else { throw Malformed() }
+                self.ledger = ledger
             }
             guard body.isAtEnd else { throw Malformed() }
         }

@@ -4,10 +4,11 @@ package import Replication
 package final class CatalogMachine: StateMachine, DigestedState {
     /// The newest that are kept: everywhere the same, but in tests.
     private let maxIncidents: Int
-    /// Oldest first.
-    package private(set) var incidents: [Incident] = []
-    /// Number of the first in `incidents`, counted from the cluster's birth.
-    private var firstNumber: UInt64 = 1
+    package internal(set) var ledger = Ledger()
+    /// What the ledger had before it took facts. Oldest first.
+    package private(set) var legacy: [LegacyRecord] = []
+    /// Number of the first in `legacy`, counted from the cluster's birth.
+    private(set) var firstNumber: UInt64 = 1
     private let hashKey: HashKey
     /// Incarnations in whose place others have come, and those of nodes that were removed, in that order.
     package private(set) var retired: [MemberID] = [] { didSet { self.changes += 1 } }
@@ -63,8 +64,18 @@ package final class CatalogMachine: StateMachine, DigestedState {
             switch opcode {
             case .report: self.take(command)
             case .retire: self.retire(&reader)
-            case .changeGroups: self.records.apply(GroupRecords.decode(body) ?? [], at: call.time, agreed: self.version)
-            case .raise: self.raise(&reader)
+            case .facts:
+                if let report: Ledger.Report = LedgerCoder.decode(&reader) {
+                    self.ledger.take(report, at: call.time, name: self.name)
+                }
+            case .closeIncidents:
+                for closure: Ledger.Closure in LedgerCoder.decode(&reader) ?? [] {
+                    self.ledger.close(closure, at: call.time)
+                }
+            case .changeGroups: for change in GroupRecords.decode(body) ?? [] { self.apply(change, at: call.time) }
+            case .raise:
+                self.raise(&reader)
+                self.openLedger(at: call.time)
             case .place: self.place(&reader)
             case .layout: self.changeLayout(&reader)
             case .crashed: self.addCrash(&reader, at: call.time)
@@ -77,7 +88,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 try self.changeTails(&reader)
                 call.reply.append(contentsOf: Self.done)
             case .recover:
-                try self.recover(&reader)
+                try self.recover(&reader, at: call.time)
                 call.reply.append(contentsOf: Self.done)
             case .accounts:
                 try self.changeAccounts(&reader)
@@ -85,6 +96,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .protect:
                 var reply = FieldWriter()
                 reply.put(try self.changeSpaces(opcode, &reader))
+                self.openLedger(at: call.time)
                 call.reply.append(contentsOf: Self.done + reply.bytes)
             }
         } catch {
@@ -103,6 +115,12 @@ package final class CatalogMachine: StateMachine, DigestedState {
         let beginsBalancing = self.version < Feature.balancing.version && version >= Feature.balancing.version
         if beginsBalancing, self.version > Self.firstVersion { self.layout.apply(.setMode(.leaders)) }
         self.version = version
+    }
+
+    private func apply(_ change: GroupRecords.Change, at time: WallTime) {
+        guard let before = self.records[change.group] else { return }
+        self.records.apply([change], agreed: self.version)
+        self.noteSuccession(in: change.group, from: before, at: time)
     }
 
     private func changeLayout(_ reader: inout FieldReader) {
@@ -166,20 +184,26 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case .kept(let file, let group, let first, let term):
             let lacking = self.records[group]?.history.successor(lacking: first, of: term)
             if let lacking { self.tails.keep(file, group, lacking) }
+            self.countLosses(in: group)
             isDone = lacking != nil
         case .lost(let group, let term, let node, let writes):
             let beginning = self.records[group]?.history.beginnings.first { $0.term == term }
             if let beginning { self.tails.lose(writes, node, group, beginning) }
+            self.countLosses(in: group)
             isDone = beginning != nil
         case .settled(let group, let member):
             isDone = self.records[group] != nil
+            let awaited = self.records[group]?.silent.map(\.term) ?? []
             self.records[group]?.settle(member)
+            self.countLosses(in: group, completing: awaited)
         case .replayed(let number): isDone = self.tails.mark(number) { $0.isReplayed = true }
         case .dropped(let number): isDone = self.tails.mark(number) { $0.isDropped = true }
         case .streamEnded(let end):
             self.tails.note(end)
             isDone = true
-        case .holds(let file, let number): isDone = self.tails.hold(file, in: number)
+        case .holds(let file, let number):
+            isDone = self.tails.hold(file, in: number)
+            if let item = self.tails[number: number] { self.countLosses(in: item.group) }
         case .lacks(let name, let node):
             self.tails.withdraw(name, of: node)
             isDone = true
@@ -188,7 +212,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         guard isDone else { throw CatalogRefusal("there is no such item") }
     }
 
-    private func recover(_ reader: inout FieldReader) throws(CatalogRefusal) {
+    private func recover(_ reader: inout FieldReader, at time: WallTime) throws(CatalogRefusal) {
         guard let recovery = Recovery(&reader, agreed: self.version), self.spaces[recovery.group] != nil,
             case var record = self.records[recovery.group] ?? .ofVotingGroup,
             record.recover(from: recovery.primary, recovery.end, madeOf: recovery.version)
@@ -204,7 +228,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
             }
             self.spaces.giveUp(nodes, of: recovery, in: record.term)
         }
+        let before = self.records[recovery.group] ?? .ofVotingGroup
         self.records[recovery.group] = record
+        self.noteSuccession(in: recovery.group, from: before, at: time, loss: .unknown)
         for member in recovery.lost where !recovery.keepsDisks && !self.retired.contains(member) {
             self.retired.append(member)
         }
@@ -293,38 +319,36 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package func take(_ command: UnsafeRawBufferPointer) -> Bool {
         guard command.count > 1, CatalogCommand.Opcode(of: command) == .report else { return false }
         var offset = 1
-        guard let report = Incident(command, at: &offset), offset == command.count, report.accounts.count == 1 else {
+        guard let report = LegacyRecord(command, at: &offset), offset == command.count, report.accounts.count == 1
+        else {
             return false
         }
         // Where its observer's word is already it goes on, also when a later fault of the same run has come up meanwhile.
-        for at in self.incidents.indices.reversed() where self.incidents[at].continues(report) {
-            return self.incidents[at].absorb(report)
+        for at in self.legacy.indices.reversed() where self.legacy[at].continues(report) {
+            return self.legacy[at].absorb(report)
         }
-        for at in self.incidents.indices.reversed() where self.incidents[at].absorb(report) { return true }
-        self.incidents.append(report)
-        if self.incidents.count > self.maxIncidents {
-            self.incidents.removeFirst()
+        for at in self.legacy.indices.reversed() where self.legacy[at].absorb(report) { return true }
+        guard !self.takesFacts else {
+            self.takeAsFacts(report)
+            return true
+        }
+        self.legacy.append(report)
+        if self.legacy.count > self.maxIncidents {
+            self.legacy.removeFirst()
             self.firstNumber &+= 1
         }
         return true
     }
 
-    /// Whether the ledger has anything of this fault by this observer.
-    private func knows(_ account: Incident.Account) -> Bool {
-        self.incidents.contains { incident in
-            incident.accounts.contains { $0.observer == account.observer && $0.episode == account.episode }
-        }
-    }
-
     /// Whether a report would say nothing new, or nothing that is kept any longer. O(incidents).
-    package func has(_ report: Incident) -> Bool {
+    package func has(_ report: LegacyRecord) -> Bool {
         let account = report.accounts[0]
-        if self.incidents.count == self.maxIncidents,
-            self.incidents[0].authority.detected.nanoseconds > account.detected.nanoseconds
+        if self.legacy.count == self.maxIncidents,
+            self.legacy[0].authority.detected.nanoseconds > account.detected.nanoseconds
         {
             return true
         }
-        let alike = self.incidents.filter { $0.kind == report.kind && $0.node == report.node && $0.run == report.run }
+        let alike = self.legacy.filter { $0.kind == report.kind && $0.node == report.node && $0.run == report.run }
         for incident in alike {
             for known in incident.accounts
             where known.observer == account.observer && known.episode == account.episode {
@@ -375,8 +399,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
     package func snapshot() -> [UInt8] {
         var out: [UInt8] = Array("KCT1".utf8)
         withUnsafeBytes(of: self.firstNumber.littleEndian) { out.append(contentsOf: $0) }
-        withUnsafeBytes(of: UInt32(self.incidents.count).littleEndian) { out.append(contentsOf: $0) }
-        for incident in self.incidents { out.append(contentsOf: incident.encoded()) }
+        withUnsafeBytes(of: UInt32(self.legacy.count).littleEndian) { out.append(contentsOf: $0) }
+        for incident in self.legacy { out.append(contentsOf: incident.encoded()) }
         let hasVersion = self.version > Self.firstVersion
         let hasTails = self.tails != TailLedger() || hasVersion
         let hasRecords = !self.records.all.isEmpty
@@ -406,10 +430,10 @@ package final class CatalogMachine: StateMachine, DigestedState {
         let count = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
         guard count <= UInt32(self.maxIncidents) else { throw Malformed() }
         var offset = 16
-        self.incidents = []
+        self.legacy = []
         for _ in 0..<count {
-            guard let incident = Incident(bytes, at: &offset) else { throw Malformed() }
-            self.incidents.append(incident)
+            guard let incident = LegacyRecord(bytes, at: &offset) else { throw Malformed() }
+            self.legacy.append(incident)
         }
         guard offset < bytes.count else { return }
         var reader = FieldReader(UnsafeRawBufferPointer(rebasing: bytes[offset...]))
@@ -437,61 +461,13 @@ package final class CatalogMachine: StateMachine, DigestedState {
 
     // MARK: JSON
 
-    /// The ledger as the command line prints it, oldest first.
-    /// - Parameter seenHere: what one node sees. It comes last, without a number, where the ledger does not have it.
-    package func incidentsJSON(
-        into out: inout [UInt8], seenHere: [Incident] = [], latest: Int = .max, walLosses: [GroupID: [WALLoss]] = [:]
-    ) {
-        func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
-            walLosses[group]?.first { $0.term == term }.map { DiagnosedFault.Loss($0) } ?? self.loss(group, term)
-        }
-        let accepted = self.incidents.compactMap(AcceptedLoss.init)
-        let rows = self.faults(latest: latest, seenHere: seenHere).map { fault in
-            fault.json(name: { self.spaces[$0]?.name ?? "\($0)" }) { change in
-                let isAccepted = accepted.contains { $0.includes(change, detected: fault.timing.authority.detected) }
-                return isAccepted ? .unknown : loss(change.group, change.term)
-            }
-        }
-        out.append(contentsOf: "{\"incidents\":[\(rows.joined(separator: ","))]}".utf8)
-    }
-
-    /// The faults that begin among the `latest` records, oldest first.
-    package func faults(latest: Int = .max, seenHere: [Incident] = []) -> [DiagnosedFault] {
-        let first = max(0, self.incidents.count - latest)
-        let records = (max(0, first - Diagnosis.reach)..<self.incidents.count).map {
-            LedgerRecord(self.incidents[$0], number: self.firstNumber &+ UInt64($0))
-        }
-        let unreported = seenHere.filter { !self.knows($0.accounts[0]) }.map { LedgerRecord($0, number: 0) }
-        return Diagnosis(records + unreported).faults.filter {
-            $0.id == 0 || $0.id >= self.firstNumber &+ UInt64(first)
-        }
-    }
-
-    /// What a change of leader cost: writes that had been acknowledged, or may have been.
-    private func loss(_ group: GroupID, _ term: Term) -> DiagnosedFault.Loss {
-        let item = self.tails.item(of: group, term)
-        let record = self.records[group].flatMap {
-            $0.strategy.fateOfTail == .quarantined || !$0.isSettled(term) ? $0 : nil
-        }
-        guard record != nil || item != nil else {
-            // A change of strategy waits until all is accounted for, and a drop does not.
-            return self.spaces.hasDropped(group) ? .forgotten : .none
-        }
-        var loss = DiagnosedFault.Loss(
-            writes: item?.writes ?? 0, quarantine: item.flatMap { $0.writes > 0 && !$0.isDropped ? $0.number : nil })
-        loss.max = loss.writes ?? 0
-        if let record, !record.isSettled(term) {
-            loss.writes = nil
-            loss.max = max(loss.max, self.spaces[group]?.maxLag.writes ?? 0)
-        }
-        return loss
-    }
-
     /// The quarantine as the command line prints it, oldest first.
     package func tailsJSON(walLosses: [GroupID: [WALLoss]] = [:]) -> String {
-        let faults = self.tails.listed.isEmpty ? [] : self.faults()
+        let faults = self.tails.listed.isEmpty ? [] : self.incidents()
         let rows = self.tails.listed.map { item in
-            let fault = faults.last { $0.timing.changes.contains { $0.group == item.group && $0.term == item.term } }
+            let fault = faults.last {
+                $0.id > 0 && $0.failovers.contains { $0.key.group == item.group && $0.key.term == item.term }
+            }
             let incident = fault.map { "\"\($0.id)\"" } ?? "null"
             return """
                 {"id":"q-\(item.number)","space":"\(self.spaces[item.group]?.name ?? "\(item.group)")",\

@@ -18,13 +18,13 @@ package struct CrashLedger: Equatable, Sendable {
         }
 
         /// It is over, since the node reports it after its restart.
-        func incident(_ summary: [String], reportedAt time: WallTime) -> Incident {
-            var account = Incident.Account(
+        func incident(_ summary: [String], reportedAt time: WallTime) -> LegacyRecord {
+            var account = LegacyRecord.Account(
                 observer: self.node, episode: self.time.nanoseconds, detected: self.time, window: 0)
             account.repair = excess(time.nanoseconds, over: self.time.nanoseconds)
             account.closed = account.repair
             for action in summary { account.note(action: "node \(self.node) \(action)") }
-            return Incident(
+            return LegacyRecord(
                 kind: .node, cause: .crashed, node: self.node, run: self.run.run, isPlanned: false, accounts: [account])
         }
     }
@@ -166,12 +166,10 @@ extension CatalogMachine {
     }
 
     package func bans(at now: WallTime) -> [Ban] {
-        let crashes = self.crashes.repeatedCrashes(at: now)
-        let faults = crashes.isEmpty ? [] : self.faults(latest: 4 * CrashLedger.maxCrashes)
-        return crashes.flatMap { crash in
-            let fault = faults.last { $0.crashes.contains { $0.node == crash.node && $0.run == crash.run.run } }
+        self.crashes.repeatedCrashes(at: now).flatMap { crash in
+            let incident = self.incident(of: crash)
             let end = WallTime(nanoseconds: saturating(crash.time.nanoseconds, CrashLedger.banLength))
-            return self.crashes.requests(behind: crash).map { Ban(on: $0, until: end, incident: fault?.id ?? 0) }
+            return self.crashes.requests(behind: crash).map { Ban(on: $0, until: end, incident: incident) }
         }
     }
 }

@@ -20,9 +20,6 @@ package struct GroupRecords: Sendable {
     /// Counts what has changed here, so that who follows the records looks at them only then. No part of the state.
     package private(set) var revision: UInt64 = 0
 
-    /// Each group's latest change of primary that may have lost writes, if this process has applied it. No part of the state.
-    package private(set) var successions: [GroupID: (change: Incident.GroupChange, at: WallTime)] = [:]
-
     package init() {}
 
     /// O(log groups).
@@ -36,9 +33,7 @@ package struct GroupRecords: Sendable {
             let isKnown = at < self.all.count && self.all[at].group == group
             switch (isKnown, newValue) {
             case (true, let record?): self.all[at].record = record
-            case (true, nil):
-                self.all.remove(at: at)
-                self.successions[group] = nil
+            case (true, nil): self.all.remove(at: at)
             case (false, let record?): self.all.insert((group, record), at: at)
             case (false, nil): return
             }
@@ -55,17 +50,10 @@ package struct GroupRecords: Sendable {
         self.all.place(of: group) { $0.group }
     }
 
-    package mutating func apply(_ changes: [Change], at time: WallTime, agreed: UInt16 = 0) {
+    package mutating func apply(_ changes: [Change], agreed: UInt16 = 0) {
         for change in changes {
             guard var record = self[change.group], record.apply(change.change, madeOf: change.version, agreed: agreed)
             else { continue }
-            if case .succeed(let primary, _, _, _) = change.change, let old = self[change.group],
-                let former = old.primary?.member ?? old.former
-            {
-                let succession = Incident.GroupChange(
-                    group: change.group, from: former.node, to: primary.member.node, term: record.term)
-                self.successions[change.group] = (succession, time)
-            }
             self[change.group] = record
         }
     }

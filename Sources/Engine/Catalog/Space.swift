@@ -89,14 +89,16 @@ package struct CatalogRefusal: Error, Equatable, Sendable, CustomStringConvertib
     private var formerWording: String?
 
     static let malformed = CatalogRefusal("cannot parse the command", formerly: "the command does not read")
-    /// Ends a refusal that often passes by itself.
-    package static let copiesBehind = "are in sync: change its strategy when none is down or behind"
+    static let copiesBehind = "are in sync: change its strategy when none is down or behind"
 
     /// - Parameter formerly: the text before `Feature.plainRefusals`. Replicas of all versions must compute the same reply.
     package init(_ description: String, formerly: String? = nil) {
         self.description = description
         self.formerWording = formerly
     }
+
+    /// It often passes by itself. Replies are replicated state, whose released format has the text and no code.
+    package var mayPass: Bool { self.description.hasSuffix(Self.copiesBehind) }
 
     /// The reply to a command of the catalog: u8 0 and the reason.
     func reply(at version: UInt16) -> [UInt8] {

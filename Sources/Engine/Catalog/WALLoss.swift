@@ -31,18 +31,12 @@ package struct WALLoss: Equatable, Sendable {
     }
 }
 
-extension DiagnosedFault.Loss {
+extension Failover {
     private static let smallestCommitRecord: UInt64 = 32
 
-    init(_ wal: WALLoss) {
-        let writes = wal.bytes == 0 ? 0 : wal.commits
-        let most = Swift.max(1, (wal.bytes ?? wal.maxBytes) / Self.smallestCommitRecord)
-        self.init(writes: writes, max: writes ?? most, wal: wal)
-    }
-
-    /// More fields of a JSON object.
-    var walJSON: String {
-        guard let wal else { return "" }
-        return ",\"wal_bytes_lost\":\(wal.bytes.map { "\($0)" } ?? "null"),\"wal_bytes_lost_max\":\(wal.maxBytes)"
+    package mutating func note(_ wal: WALLoss) {
+        let most = max(1, (wal.bytes ?? wal.maxBytes) / Self.smallestCommitRecord)
+        self.loss = (wal.bytes == 0 ? 0 : wal.commits).map { .exactly($0) } ?? .atMost(most)
+        (self.maxWALBytes, self.walBytes) = (wal.maxBytes, wal.bytes)
     }
 }

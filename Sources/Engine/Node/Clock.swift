@@ -13,12 +13,6 @@ enum Clock {
 
     fileprivate static let setback = Atomic<UInt64>(0)
 
-    /// Names the time since the machine started, within which `now` goes on; 0 where the system does not tell.
-    static var boot: UInt64 {
-        guard let bytes = try? Files.read("/proc/sys/kernel/random/boot_id", limit: 36) else { return 0 }
-        let digits = String(decoding: bytes, as: UTF8.self).filter { $0 != "-" }
-        return UInt64(digits.prefix(16), radix: 16) ?? 0
-    }
 }
 
 /// For a process whose only node serves an earlier moment. At the real time, keys would expire, and lifecycle rules would

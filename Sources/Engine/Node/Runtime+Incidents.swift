@@ -9,7 +9,7 @@ import Telemetry
 struct LedgerLog {
     /// Of the system group. Nil before the first look.
     var appliedIndex: LogIndex?
-    var logged: [UInt64: (state: DiagnosedFault.State, cause: String)] = [:]
+    var logged: [UInt64: (state: Incident.State, cause: Incident.Cause)] = [:]
 }
 
 extension Runtime {
@@ -17,7 +17,7 @@ extension Runtime {
     func logIncidents() {
         guard self.hasServed, let index = self.core.appliedIndex(of: .system), index != self.ledgerLog.appliedIndex
         else { return }
-        let (before, faults) = (self.ledgerLog, self.core.faults(latest: 64))
+        let (before, faults) = (self.ledgerLog, self.core.incidents(latest: 64).filter { $0.id != 0 })
         self.ledgerLog = LedgerLog(appliedIndex: index)
         let open = faults.filter { $0.state != .closed }.suffix(8).map { "\($0.id)" }
         self.logger[metadataKey: "incident"] = nil
@@ -31,14 +31,14 @@ extension Runtime {
         if !open.isEmpty { self.logger[metadataKey: "incident"] = "\(open.joined(separator: ","))" }
     }
 
-    private func log(_ fault: DiagnosedFault) {
+    private func log(_ fault: Incident) {
         var metadata: Logger.Metadata = [
-            "incident": "\(fault.id)", "kind": "\(fault.kind)", "cause": "\(fault.cause)",
-            "peer": "\(fault.timing.node)",
+            "incident": "\(fault.id)", "kind": "\(fault.kind)", "cause": "\(fault.cause.text)",
+            "peer": "\(fault.node)",
         ]
         let times = [
-            "T_r_ms": fault.timing.authority.window, "T_c_ms": fault.repair, "D_ms": fault.delays.values.max(),
-            "after_ms": fault.closed ?? fault.repair,
+            "T_r_ms": fault.window, "T_c_ms": fault.repair, "D_ms": fault.delays.values.max(),
+            "after_ms": fault.back ?? fault.repair,
         ]
         for case (let name, let time?) in times { metadata[name] = "\(time / 1_000_000).\(time / 100_000 % 10)" }
         self.logger.notice("incident \(fault.state)", metadata: metadata)
@@ -64,5 +64,5 @@ extension Runtime {
         self.scheduleTurn()
     }
 
-    func probedChunkPort(of node: NodeID, isOpen: Bool) { self.core.reporter.probedChunkPort(of: node, isOpen: isOpen) }
+    func probedChunkPort(of node: NodeID, isOpen: Bool) { self.core.health.probedChunkPort(of: node, isOpen: isOpen) }
 }

@@ -51,13 +51,16 @@ extension Runtime {
         guard let monitor = self.configuration.monitor else { return }
         let began = Clock.now
         self.sampleEachSecond(monitor, now: began)
+        self.countTurnedAway(monitor.takeTurnedAway())
         var snapshot = NodeSnapshot(self.report())
         snapshot.incidentsJSON = self.latestIncidents()
         snapshot.events = self.metrics.counters
         snapshot.syncs = self.monitoring.syncs
         let names = Dictionary(self.core.spaces.map { ($0.group.id, $0.name) }) { first, _ in first }
         snapshot.lags = self.core.replicaLags.map { (names[$0.group] ?? "\($0.group)", $0.node.number, $0.entries) }
-        snapshot.recoveryRate = self.core.reporter.recoveryRate
+        let rate = self.core.health.recoveryRate
+        snapshot.recoveryRate = Double(rate.serving) / Double(rate.all)
+        snapshot.availability = { [source = AvailabilitySource(self.core)] in source.infos(of: $0) }
         snapshot.certificateExpiry = self.configuration.tls?.expiry?.seconds
         snapshot.backups = (self.core.backups.version, self.core.backups.status, self.core.backups.secrets)
         monitor.publish(snapshot)
@@ -66,6 +69,13 @@ extension Runtime {
         // With a long ledger on an overloaded machine, a snapshot can outlast the interval. One would then be due at every tick,
         // and the loop would never look at its sockets.
         self.monitoring.due = max(self.monitoring.due, began + 5 * (Clock.now - began))
+    }
+
+    private func countTurnedAway(_ counts: [String: UInt64]) {
+        guard !counts.isEmpty else { return }
+        for space in self.core.spaces {
+            if let count = counts[space.name] { self.core.desk.service.refused(in: space.group.id, count: count) }
+        }
     }
 
     private func sampleEachSecond(_ monitor: NodeMonitor, now: Instant) {
@@ -112,7 +122,7 @@ extension Runtime {
         report.resources.disk_margin_bytes = room.margin
         report.full_spaces = self.core.spaces.filter { self.core.isFull($0.group.id) }.map(\.name)
         if self.core.accounts.keys.isRotating { report.rotates_key = true }
-        report.follows_incidents = self.core.book.hasOpenIncidents
+        report.follows_incidents = self.core.isMeasuringAnything
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)
         report.progress = self.withEstimate(self.progress(report.status), now: now)
         if !report.has_majority { report.progress?.seconds_left = nil }

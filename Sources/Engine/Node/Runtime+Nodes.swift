@@ -32,7 +32,7 @@ extension Runtime {
 
     /// This node has moved. The others hear so when they connect; those who were away, and the next start, by the catalog.
     func considerAddress() {
-        guard let address = self.configuration.peerAdvertised, self.hasServed, self.core.reporter.isReady,
+        guard let address = self.configuration.peerAdvertised, self.hasServed, self.core.health.isReady,
             let own = self.nodes.nodes.first(where: { $0.node == self.identity.node }),
             "\(own.host):\(own.port)" != address,
             // Of several at once one is refused, and tries again.

@@ -21,7 +21,9 @@ extension Runtime: SpaceGateway {
         self.begin()
         self.scheduleTurn()
         self.lastQuestion += 1
-        let question = Self.firstQuestion + self.lastQuestion
+        // Each request to a bucket has a sender, unless the node makes it for itself.
+        let isUpkeep = self.core.table.isBucket(group) && Sender.current == nil
+        let question = (isUpkeep ? ServiceWatch.upkeep : Self.firstQuestion) + self.lastQuestion
         Sender.current?.note(as: question)
         do {
             try bytes.withUnsafeBytes {

@@ -138,7 +138,6 @@ final class Runtime {
         core.openIncidents = parts.openIncidents
         core.keptTails = parts.keptTails
         core.restoration = parts.restoration
-        core.boot = Clock.boot
         core.wall = Clock.wall
         core.lastAlive = parts.directory.lastAlive
         core.requestTimeout = .milliseconds(UInt64(parts.configuration.requestTimeoutMilliseconds))
@@ -267,7 +266,7 @@ final class Runtime {
         self.heartbeats.coreTurned(at: ended)
         self.tickPace.turnEnded(at: ended)
         self.armDeadline()
-        if !self.hasServed, self.core.reporter.mayServe {
+        if !self.hasServed, self.core.health.mayServe {
             self.hasServed = true
             self.followArchive()
             self.followOutage()

@@ -48,22 +48,29 @@ extension ServiceHost {
 
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) { self.input.book.supervise(group, as: space) }
 
-    package func copyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
-        self.input.book.supervisedCopyFailed(cause, of: group, window: window)
+    package func copyFailed(_ cause: Incident.Cause, window: Nanoseconds) {
+        self.input.book.damaged(cause, window: window)
     }
 
     /// Adds a line to the open incident.
     package func noteOnCopy(_ cause: Incident.Cause, action: String) {
-        self.input.book.noteOnSupervisedCopy(cause, action)
+        self.input.book.repaired(cause, bytes: 0, action: action)
     }
 
-    package func copyRepaired(_ cause: Incident.Cause) { self.input.book.supervisedCopyRepaired(cause) }
+    package func copyRepaired(_ cause: Incident.Cause) { self.input.book.repairedAll(cause) }
 
-    /// A client has waited this long for the space's primary.
-    package func noteWaiting(for group: GroupID, _ wait: Nanoseconds) {
-        let now = Clock.now.nanoseconds
-        self.input.book.noteWaiting(forSupervised: group, since: Instant(nanoseconds: now - min(now, wait)))
+    /// A request that does not pass through the core is waiting for the service. The times are of `monotonicNow`.
+    package func noteWaiting(for group: GroupID, since: Instant) {
+        self.input.desk.service.waited(in: group, since: Self.coreTime(since))
     }
+
+    /// Such a request has taken long, or has failed.
+    package func noteRequest(to group: GroupID, since: Instant, until: Instant, hasFailed: Bool) {
+        self.input.desk.service.relayed(
+            in: group, since: Self.coreTime(since), until: Self.coreTime(until), hasFailed: hasFailed)
+    }
+
+    private static func coreTime(_ time: Instant) -> Instant { time + (Clock.now - Clock.monotonic) }
 
     private var input: NodeCore {
         self.node.begin()

@@ -29,8 +29,6 @@ package struct NodeConfiguration: Sendable {
     package var keptTails: [KeptTail] = []
     /// What the file of that name held, if there is one.
     package var restoration: Restoration?
-    /// Names the time since the machine started, as long as its clock goes on; 0: not known.
-    package var boot: UInt64 = 0
     /// The wall clock at the start.
     package var wall = WallTime(nanoseconds: 0)
     /// When an earlier run was last known to serve.

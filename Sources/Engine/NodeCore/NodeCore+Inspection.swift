@@ -1,4 +1,4 @@
-import Catalog
+package import Catalog
 package import Formats
 package import Replication
 
@@ -126,33 +126,13 @@ extension NodeCore {
 }
 
 extension NodeCore {
-    /// Lost disks in this node's copy of the ledger whose nodes are not yet in full service.
-    package var lostDisksOpen: Int {
-        self.catalog.incidents.reduce(0) { $0 + ($1.cause == .diskLost && $1.closed == nil ? 1 : 0) }
-    }
+    package var ledger: Ledger { self.catalog.ledger }
+    package var ledgerTime: WallTime { self.book.reading.wall }
 
-    /// Incidents that this node follows, or that the ledger may not have.
-    package var followedIncidents: Int { self.book.incidents.count }
+    package func hasLegacyRecord(of condition: NodeCondition) -> Bool { self.catalog.hasLegacyRecord(of: condition) }
 
-    /// What this node's copy of the ledger lacks of a word that this node once wrote down; nil: nothing.
-    package func lackOfLedger(_ word: OpenIncidents.Word) -> String? {
-        let me = self.configuration.me.node
-        let matching = self.catalog.incidents.filter {
-            $0.kind == word.kind && $0.node == word.node && $0.run == word.run
-        }
-        let told = matching.first { $0.accounts.contains { $0.observer == me && $0.episode == word.episode } }
-        guard let known = told else {
-            // One fault again and again is told by the last, whose own word it is that has to end; a lost disk, by whoever
-            // sees its end.
-            return matching.contains { $0.count > 1 || $0.cause == .diskLost } ? nil : "\(word) is missing"
-        }
-        guard known.closed == nil else { return nil }
-        let accounts = known.accounts.map { account in
-            "\(account.observer)/\(account.episode) closed \(account.closed ?? 0) affected \(account.affected.count)"
-        }
-        return "\(word) is open, \(known.cause), count \(known.count): \(accounts.joined(separator: ", "))"
-    }
-
-    /// Incidents in this node's copy of the ledger.
-    package var incidentCount: Int { self.catalog.incidents.count }
+    /// Facts that are not over, or that the ledger may lack.
+    package var followedIncidents: Int { self.book.outbox.count }
+    package var isMeasuring: Bool { self.book.hasServed }
+    package var isMeasuringAnything: Bool { self.book.hasOpenIncidents || !self.desk.service.meter.groups.isEmpty }
 }

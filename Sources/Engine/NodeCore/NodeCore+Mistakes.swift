@@ -29,6 +29,9 @@ extension NodeCore {
         self.decisions.decide(.changeGroups(changes), in: system)
     }
 
+    /// Changes its facts before each report.
+    package func misreport(_ change: @escaping (inout FactSet) -> Void) { self.reporter.mistake = change }
+
     /// Its replicas forget their promises to holders of leases.
     package func forgetPromises() { for group in self.table.groups { group.replica.forgetPromise() } }
 

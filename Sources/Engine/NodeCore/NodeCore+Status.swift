@@ -102,16 +102,15 @@ extension NodeCore {
     /// an empty one where another node answers them.
     package func machine(of id: GroupID) -> (any StateMachine)? { self.table.entrance(id)?.machine }
 
-    /// The faults that begin among the ledger's `latest` records.
-    package func faults(latest: Int = .max) -> [DiagnosedFault] { self.catalog.faults(latest: latest) }
-
     /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
-    package func incidentsJSON(withOwn: Bool = false, latest: Int = .max) -> [UInt8] {
-        var out: [UInt8] = []
-        self.catalog.incidentsJSON(
-            into: &out, seenHere: withOwn ? self.book.incidents.unfinished : [], latest: latest,
+    package func incidents(withOwn: Bool = false, latest: Int = .max) -> [Incident] {
+        self.catalog.incidents(
+            latest: latest, in: withOwn ? self.reporter.ownView : nil, present: self.reporter.present,
             walLosses: self.book.supervised.mapValues(\.losses))
-        return out
+    }
+
+    package func incidentsJSON(withOwn: Bool = false, latest: Int = .max) -> [UInt8] {
+        self.catalog.json(of: self.incidents(withOwn: withOwn, latest: latest))
     }
 
     /// Whether a read here shows how far this node's own copy is.

@@ -64,8 +64,11 @@ extension NodeCore {
 
     /// A stopping node closes its client ports first and its peer connections last. In between, only the ledger tells.
     private func hasAnnouncedStop(_ peer: Peer) -> Bool {
-        self.catalog.incidents.suffix(NodeRegister.maxNodes).contains {
-            $0.cause == .stopped && $0.node == peer.member.node && $0.run == peer.run
+        self.catalog.ledger.facts.conditions.all.suffix(NodeRegister.maxNodes).contains {
+            $0.cause == .stopped && $0.subject == peer.member.node && $0.run == peer.run && !$0.isOver
         }
+            || self.catalog.legacy.suffix(NodeRegister.maxNodes).contains {
+                $0.cause == .stopped && $0.node == peer.member.node && $0.run == peer.run
+            }
     }
 }

@@ -30,12 +30,12 @@ package final class NodeCore: CorePart {
     package let visits: GuestKeeper
     package let control: ClusterController
     let follower: CatalogFollower
+    package let health: HealthSurvey
     package let reporter: IncidentReporter
     package let peerWatch: PeerWatch
 
     /// Lent to the state machines, for each command applied or read.
     var call = Call()
-    private var stopBegan = Instant(nanoseconds: 0)
 
     /// - Parameter recovered: what the journal held, by group; groups it does not name begin empty.
     package init(
@@ -50,10 +50,11 @@ package final class NodeCore: CorePart {
         self.disks = DiskWatch(table, journal: self.journal, book: self.book)
         self.memory = MemoryKeeper(table)
         self.contents = ContentsWatch(table, book: self.book, disks: self.disks)
-        self.desk = ClientDesk(table, book: self.book, proof: self.proof)
         self.confirmer = Confirmer(table)
         self.outages = OutageWatch(table, book: self.book, proof: self.proof, disks: self.disks)
-        self.eligibility = LeaderEligibility(table, book: self.book, proof: self.proof, disks: self.disks)
+        let service = ServiceWatch(table, book: self.book, outages: self.outages)
+        self.desk = ClientDesk(table, book: self.book, proof: self.proof, service: service)
+        self.eligibility = LeaderEligibility(table, proof: self.proof, disks: self.disks)
         self.tails = TailKeeper(table, book: self.book, disks: self.disks, desk: self.desk)
         self.bulk = BulkTraffic(table, disks: self.disks)
         self.state = StateKeeper(
@@ -69,7 +70,7 @@ package final class NodeCore: CorePart {
             }
         self.reception = Reception(table)
         self.visits = GuestKeeper(
-            table, journal: self.journal, book: self.book, proof: self.proof, disks: self.disks, desk: self.desk,
+            table, journal: self.journal, proof: self.proof, disks: self.disks, desk: self.desk,
             tails: self.tails, checkpoints: self.state.checkpoints, reception: self.reception)
         self.control = ClusterController(
             table, journal: self.journal, book: self.book, decisions: self.decisions, proof: self.proof,
@@ -80,13 +81,13 @@ package final class NodeCore: CorePart {
             disks: self.disks, contents: self.contents, desk: self.desk, confirmer: self.confirmer, bulk: self.bulk,
             state: self.state, containment: self.containment, reception: self.reception, visits: self.visits,
             control: self.control)
-        self.reporter = IncidentReporter(
-            table, journal: self.journal, book: self.book, proof: self.proof, disks: self.disks,
-            contents: self.contents, outages: self.outages, eligibility: self.eligibility, bulk: self.bulk,
-            scrub: self.state.scrub, containment: self.containment)
+        self.health = HealthSurvey(
+            table, book: self.book, proof: self.proof, disks: self.disks, contents: self.contents, service: service,
+            eligibility: self.eligibility, bulk: self.bulk, containment: self.containment)
+        self.reporter = IncidentReporter(table, book: self.book, service: service, scrub: self.state.scrub)
         self.peerWatch = PeerWatch(
-            table, book: self.book, decisions: self.decisions, proof: self.proof, disks: self.disks, bulk: self.bulk,
-            reporter: self.reporter, detector: detector)
+            table, decisions: self.decisions, proof: self.proof, disks: self.disks, bulk: self.bulk,
+            health: self.health, detector: detector)
         super.init(table)
         for group in recovered.values.sorted(by: { $0.group < $1.group }) where group.isDropped {
             // Whether its files went is not known.
@@ -175,8 +176,9 @@ package final class NodeCore: CorePart {
         self.control.placer.considerSpares()
         self.considerVersion()
         self.containment?.tick()
-        self.reporter.tickIncidents()
         self.tails.reportTails()
+        self.health.tick()
+        self.reporter.tick()
         self.tails.copyTails()
         self.bulk.tick()
     }
@@ -186,11 +188,12 @@ package final class NodeCore: CorePart {
         if group.id <= .default || self.turn.isTurnOfQuiet(group.id) { return true }
         if group.isDue || self.turn.hasAdvanced(group) {
             group.wasQuiet = group.isQuiet && !(self.memory.areLogsLong && group.replica.logBytes != group.countedLog)
+            group.awaitsTime = group.wasQuiet && group.isLeader && group.halt == nil && group.machine.nextChange != nil
         }
         // Readers find bad pages on threads of their own.
         if !group.wasQuiet || group.hasBadPages { return true }
         if let deadline = group.deadline, deadline <= self.now { return true }
-        return self.table.isTimeDue(for: group)
+        return group.awaitsTime && self.table.isTimeDue(for: group)
     }
 
     // MARK: The turn
@@ -227,8 +230,8 @@ package final class NodeCore: CorePart {
             group.isDue = group.isDue || self.effects.wantsTurn
             self.effects.wantsTurn = self.effects.wantsTurn || wantsTurn
         }
-        self.desk.noteWaiting(at: group)
         self.followLeadership(of: group)
+        if self.desk.service.isWatching(group) { self.desk.measure(at: group) }
         self.sendOrQueue(group)
         self.proposeQueued(group)
         self.askForReads(group)
@@ -315,13 +318,8 @@ package final class NodeCore: CorePart {
     package func stop() {
         guard !self.turn.isStopping else { return }
         self.turn.beginStop()
-        self.stopBegan = self.now
-        let led = self.table.groups.filter { $0.leadsItsSpace && !$0.isOnlyCopy }.map { ($0.id, $0.replica.term) }
-        if !self.control.changer.hasLeft {
-            self.book.incidents.plannedStop(
-                run: self.configuration.run, led: self.roster.peers.isEmpty ? [] : led, now: self.now, wall: self.wall)
-        }
-        self.reporter.tickIncidents()
+        if !self.control.changer.hasLeft { self.book.damaged(.stopped) }
+        self.health.tick()
         self.continueStop()
     }
     package private(set) var isStopped = false
@@ -336,18 +334,15 @@ package final class NodeCore: CorePart {
                     to: nil, leavesAnyway: true, now: self.now, into: &group.effects)
             }
         }
-        if self.book.incidents.hasReports(evenIfNotNoted: false) || self.book.incidents.hasUnsaved {
-            self.reporter.tickIncidents()
-        }
+        self.reporter.tick()
         // The account of this stop is worth a moment, not more: where all nodes stop at once nobody is left to take it.
         let isAccountKept =
-            (self.table.wake(.system)!.origin.isEmpty && !self.book.incidents.awaitsHandOver)
-            || self.now - self.stopBegan >= Self.patienceForAccount
+            self.reporter.hasReportedStop || self.now - self.turn.stopBegan >= Self.patienceForAccount
         let isQuiet =
             self.table.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty }
             && self.table.guests.allSatisfy(\.origin.isEmpty)
             && (self.journal.isIdle || !self.disks.disk.isWell) && !self.tails.owesStreamEnds
-        if (!leads && isQuiet && isAccountKept) || self.now - self.stopBegan >= Self.patienceForRequests {
+        if (!leads && isQuiet && isAccountKept) || self.now - self.turn.stopBegan >= Self.patienceForRequests {
             self.isStopped = true
         }
     }

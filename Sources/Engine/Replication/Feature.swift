@@ -70,6 +70,8 @@ package enum Feature: Sendable {
     case postgresOperators
     /// Among copies with equal WAL, a failover prefers the one with the most slots, and then the one whose replay was ahead.
     case rankedWitnesses
+    /// The ledger takes facts, and keeps each space's availability.
+    case ledgerFacts
 
     /// The protocol version that introduced it.
     @inlinable
@@ -89,7 +91,7 @@ package enum Feature: Sendable {
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
-            .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames:
+            .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts:
             9
         }
     }

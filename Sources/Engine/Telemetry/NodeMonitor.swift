@@ -5,8 +5,10 @@ import Synchronization
 /// What the core loop publishes, several times a second.
 package struct NodeSnapshot: Sendable {
     package var report: NodeReport
-    /// The latest incidents, as an `IncidentList`.
+    /// The latest incidents, as a list of incidents.
     package var incidentsJSON: [UInt8] = []
+    /// Of the space with that name, or of all.
+    package var availability: @Sendable (String?) -> [AvailabilityInfo] = { _ in [] }
     package var events: [(name: String, value: Int)] = []
     package var syncs = DurationHistogram()
     /// For each group that the node leads, how many entries each other replica lacks.
@@ -50,6 +52,7 @@ package final class NodeMonitor: Sendable {
         var totals: [RequestSource: RequestCounts] = [:]
         var recent = RequestCounts()
         var slow = SlowRequests()
+        var turnedAway: [String: UInt64] = [:]
     }
 
     private let published = Mutex(Published())
@@ -139,6 +142,16 @@ package final class NodeMonitor: Sendable {
         counts.record(nanoseconds: monotonicNow() - start, hasFailed: hasFailed, operation: operation)
         self.add(counts, from: source)
     }
+
+    /// A server has refused a request without asking the core, because the node is cut off.
+    package func turnedAway(from space: String) {
+        // The name is a client's, and may be of no space.
+        self.counted.withLock {
+            if $0.turnedAway.count < 4096, space.utf8.count < 256 { $0.turnedAway[space, default: 0] += 1 }
+        }
+    }
+
+    package func takeTurnedAway() -> [String: UInt64] { self.counted.withLock { exchange(&$0.turnedAway, with: [:]) } }
 
     /// Returns all requests since the last call, and forgets the totals of dropped spaces.
     package func takeRecentRequests(keeping spaces: Set<String>) -> RequestCounts {

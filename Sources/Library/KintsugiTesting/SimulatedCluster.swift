@@ -89,7 +89,7 @@ final class SimulatedCluster {
         repeat {
             if self.now > deadline { self.checker.fail(.noProgress, "no recovery within 30 s of simulated time") }
             try self.run(for: Self.step)
-        } while self.nodes.contains { $0.core?.reporter.isReady != true }
+        } while self.nodes.contains { $0.core?.health.isReady != true }
             || Set(self.nodes.map { $0.core?.appliedIndex(of: .default) }).count > 1
     }
 

@@ -75,6 +75,14 @@ extension ChunkStore {
         }
     }
 
+    /// In one visit to the core loop.
+    func rooms(of groups: [GroupID]) async throws -> [GroupID: BucketRoom] {
+        try await self.client().onCore { node, answer in
+            let view = node.spaces.contentsView
+            answer(Dictionary(uniqueKeysWithValues: groups.map { ($0, self.room(of: $0, node.spaces, view)) }))
+        }
+    }
+
     /// On the core loop.
     private func room(of group: GroupID, _ spaces: any SpaceDirectory, _ view: ContentsView) -> BucketRoom {
         var room = self.withState { state in

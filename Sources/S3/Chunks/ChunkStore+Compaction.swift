@@ -15,11 +15,12 @@ extension ChunkStore {
             if !isWorkLeft { await self.surveyAlarm.wait(atMost: Self.idleInterval) }
             isWorkLeft = false
             guard let view = try? await client.view(), view.agreedVersion >= Feature.relocations.version,
-                let wears = try? await client.inspect(self.withState { Array($0.spaces.keys) }, { $0.wear })
+                let wears = try? await client.inspect(self.withState { Array($0.spaces.keys) }, { $0.wear }),
+                let rooms = try? await self.rooms(of: Array(wears.keys))
             else { continue }
             turns = turns.filter { wears[$0.key] != nil }
             for (group, wear) in wears {
-                guard let isShort = try? await self.room(of: group).isShort else { continue }
+                let isShort = rooms[group]?.isShort == true
                 let isPacker = view.packer(of: group) == self.options.member
                 let decision = turns[group, default: SurveyTurn()].decide(
                     wear, isShortOfRoom: isShort, isPacker: isPacker, now: Self.now)

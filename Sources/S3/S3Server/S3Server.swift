@@ -248,6 +248,7 @@ final class S3Listener: Sendable {
                             operation: head.method.rawValue)
                     }
                     if self.isCutOff.load(ordering: .relaxed) {
+                        self.options.monitor?.turnedAway(from: exchange.bucketAsked)
                         return try await exchange.turnAway(isFenced: self.isFenced.load(ordering: .relaxed))
                     }
                     guard try await exchange.run() else { break }

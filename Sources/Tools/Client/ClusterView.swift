@@ -173,7 +173,7 @@ package struct ClusterView: Sendable {
         return direct + self.relayed.values.sorted { $0.status.id < $1.status.id }
     }
 
-    /// An `IncidentList` from the node that leads the system group, which has the newest; otherwise from any node.
+    /// A list of incidents from the node that leads the system group, which has the newest; otherwise from any node.
     package mutating func incidentsJSON() -> String? {
         let leader = Self.leader(of: "system", in: self.statuses())
         for (_, address) in self.answering.sorted(by: { a, _ in a.id == leader }) {

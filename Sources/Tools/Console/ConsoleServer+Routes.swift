@@ -55,6 +55,9 @@ extension ConsoleServer {
         let file = ["/": "index.html", "/api/v1/openapi.yaml": "openapi.yaml"][path] ?? path.removing(prefix: "/")
         if let asset = file.flatMap(Assets.response) { return send(asset) }
         guard let resource = path.removing(prefix: "/api/v1/") else { return send(Self.notFound) }
+        if let name = resource.removing(prefix: "spaces/") {
+            return send(self.monitor.snapshot?.availability(name).first.map { .json($0) } ?? Self.notFound)
+        }
         if resource == "daily" {
             let user = account?.isAdministrator == false ? account?.name : nil
             return self.withPeerReports { send(self.daily(for: user).map { .json($0) } ?? Self.starting) }

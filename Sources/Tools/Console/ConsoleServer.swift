@@ -21,7 +21,7 @@ package final class ConsoleServer {
     var syncProbe = SyncProbe()
     private let loop: any EventLoop
     private let started = monotonicNow()
-    private var ledger: (json: [UInt8], entries: [LedgerEntry]) = ([], [])
+    private var ledger: (json: [UInt8], entries: [LedgerEntry]?) = ([], nil)
     private var incidentMetrics = IncidentMetrics(
         since: Date().formatted(Date.ISO8601FormatStyle(includingFractionalSeconds: true)))
     private var lastEvent: Overview?
@@ -91,7 +91,7 @@ package final class ConsoleServer {
         guard let snapshot = self.monitor.snapshot else { return nil }
         if snapshot.incidentsJSON != self.ledger.json {
             self.ledger = (snapshot.incidentsJSON, LedgerEntry.list(snapshot.incidentsJSON))
-            self.incidentMetrics.follow(self.ledger.entries, node: snapshot.report.status.id)
+            self.incidentMetrics.follow(self.ledger.entries ?? [], node: snapshot.report.status.id)
         }
         var report = snapshot.report
         report.not_ready = self.monitor.readiness.reason

@@ -1,3 +1,4 @@
+import Catalog
 import FoundationEssentials
 import Telemetry
 
@@ -20,10 +21,11 @@ struct IncidentMetrics {
     private struct Counted {
         var recovery = false
         var delay = false
-        var writesLost = 0
     }
 
     private var counted: [Int: Counted] = [:]
+    /// By failover, because two open incidents can turn out to be one.
+    private var countedLosses: [String: Int] = [:]
     private let start: String
 
     /// - Parameter start: the process's, in ISO 8601. Incidents that closed earlier do not count.
@@ -31,7 +33,7 @@ struct IncidentMetrics {
 
     mutating func follow(_ ledger: [LedgerEntry], node: Int) {
         func nanoseconds(_ milliseconds: Double) -> UInt64 { UInt64(exactly: (milliseconds * 1e6).rounded()) ?? .max }
-        for entry in ledger.withDistinctFailovers where entry.id != 0 && (entry.closed ?? self.start) >= self.start {
+        for entry in ledger where entry.id != 0 && (entry.closed ?? self.start) >= self.start {
             var counted = self.counted[entry.id] ?? Counted()
             if !counted.recovery, entry.isClosed, entry.observer == node, let recovery = entry.recovery_ms?.last {
                 self.recoveries[entry.kind]?.record(nanoseconds: nanoseconds(recovery))
@@ -41,12 +43,28 @@ struct IncidentMetrics {
                 self.delays.record(nanoseconds: nanoseconds(delay))
                 counted.delay = true
             }
-            self.writesLost += max(0, entry.writesLost - counted.writesLost)
-            counted.writesLost = max(counted.writesLost, entry.writesLost)
             self.counted[entry.id] = counted
         }
+        self.countLosses(ledger)
         let format = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
-        self.unknownLosses = ledger.filter(\.hasUnknownLoss).compactMap { try? format.parse($0.detected) }
+        self.unknownLosses = ledger.filter { $0.lastingLoss.count == nil }.compactMap { try? format.parse($0.detected) }
         if let oldest = ledger.first?.id { self.counted = self.counted.filter { $0.key >= oldest } }
+    }
+
+    /// A loss counts if its incident lasted into this process's time, or if this process has seen it uncounted.
+    private mutating func countLosses(_ ledger: [LedgerEntry]) {
+        var counts: [String: Int] = [:]
+        for entry in ledger {
+            for failover in entry.groups where !failover.loss.isNone {
+                let (key, count) = (
+                    "\(failover.group) \(failover.era ?? 0) \(failover.term)", Int(clamping: failover.loss.count ?? 0)
+                )
+                let known =
+                    counts[key] ?? self.countedLosses[key] ?? (entry.closed ?? self.start >= self.start ? 0 : count)
+                self.writesLost += max(0, count - known)
+                counts[key] = max(known, count)
+            }
+        }
+        self.countedLosses = counts
     }
 }

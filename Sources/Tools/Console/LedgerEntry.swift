@@ -1,6 +1,7 @@
 import AdminAPI
+package import Catalog
 
-/// An incident as the console shows it. The ledger's `actions` are left out, because they can name stored objects.
+/// An incident, as commands and the console read it from a node of any release.
 package struct LedgerEntry: Codable, Equatable, Sendable {
     package struct Interval: Codable, Equatable, Sendable {
         package var after: String
@@ -14,12 +15,19 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
         package var term: Int
         /// Nil until the former primary has been heard.
         package var writes_lost: Int?
-        package var writes_lost_max: Int
+        package var writes_lost_max: Int?
+        package var era: Int?
         package var quarantine: String?
         /// An operator has accepted a loss that has no bound.
         package var loss_unknown: Bool?
-        /// What was lost is no longer recorded, and no longer matters.
+        /// It was dropped before the loss was counted, which no longer matters.
         package var space_dropped: Bool?
+
+        package var loss: WriteLoss {
+            if self.loss_unknown == true { return .unknown }
+            return self.writes_lost.map { .exactly(UInt64(clamping: $0)) }
+                ?? .atMost(UInt64(clamping: self.writes_lost_max ?? 0))
+        }
     }
 
     /// 0 if no majority has recorded it yet.
@@ -44,21 +52,38 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
     package var groups: [LeaderChange]
     package var bytes_repaired: Int
     package var observer: Int
+    package var refused_requests: Int?
+    package var actions: [String]?
+    /// `loss` in words, for the console's pages.
+    private var lost: String?
 
-    package var isClosed: Bool { self.state == "closed" }
+    package var isClosed: Bool { self.state == "\(Incident.State.closed)" }
+    /// Its nodes are back, although not all nodes may have confirmed that yet.
+    var isOver: Bool { self.isClosed || self.way_back_ms != nil }
     package var blamed: [Int] { self.nodes ?? [self.node] }
-    /// Acknowledged writes may be lost, and are not counted, or not yet.
-    var hasUnknownLoss: Bool {
-        self.cause == "rolled back" || self.groups.contains { $0.writes_lost == nil && $0.space_dropped != true }
-    }
-    var writesLost: Int { self.groups.reduce(0) { $0 + ($1.writes_lost ?? 0) } }
 
-    /// Oldest first; empty if the text is malformed.
-    package static func list(_ json: [UInt8]) -> [LedgerEntry] {
+    package func isCaused(by causes: Incident.Cause...) -> Bool { causes.contains { $0.text == self.cause } }
+    package func isOf(_ kind: Incident.Kind) -> Bool { self.kind == "\(kind)" }
+
+    package var loss: WriteLoss { self.loss(of: self.groups) }
+    /// Without what can no longer be counted in spaces that were dropped.
+    var lastingLoss: WriteLoss { self.loss(of: self.groups.filter { $0.space_dropped != true }) }
+
+    private func loss(of failovers: [LeaderChange]) -> WriteLoss {
+        failovers.map(\.loss).reduce(self.isCaused(by: .rolledBack) ? .unknown : .exactly(0), +)
+    }
+
+    /// Oldest first; nil if the text is malformed.
+    /// - Parameter withActions: they can name stored objects, which the console never shows.
+    package static func list(_ json: any Collection<UInt8>, withActions: Bool = false) -> [LedgerEntry]? {
         struct List: Decodable {
             var incidents: [LedgerEntry]
         }
-        return AdminJSON.decode(List.self, from: String(decoding: json, as: UTF8.self))?.incidents ?? []
+        return AdminJSON.decode(List.self, from: String(decoding: json, as: UTF8.self))?.incidents.map {
+            var entry = $0
+            (entry.lost, entry.actions) = (entry.loss.quantity, withActions ? entry.actions : nil)
+            return entry
+        }
     }
 }
 

@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 import Platform
 import Telemetry
 
@@ -15,6 +16,7 @@ extension PrometheusText {
         self.add(monitor.requests)
         self.add(incidents)
         guard let snapshot = monitor.snapshot else { return }
+        self.add(snapshot.availability(nil))
         self.addReplication(snapshot)
         self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
         self.addQuotas(of: snapshot.report.spaces)
@@ -68,6 +70,21 @@ extension PrometheusText {
         self.sample(incidents.writesLost)
         self.gauge(
             "unknown_losses", incidents.recentUnknownLosses, "Incidents of the last hour with a loss of unknown size.")
+    }
+
+    private mutating func add(_ spaces: [AvailabilityInfo]) {
+        func family(_ name: String, _ help: String, _ value: (AvailabilityInfo.Period) -> Double) {
+            self.family(name, .gauge, help)
+            for info in spaces {
+                self.sample(value(info.last_day), ["space": info.space, "period": "day"])
+                self.sample(value(info.last_30_days), ["space": info.space, "period": "month"])
+            }
+        }
+        family("space_outage_seconds", "Time without service, in the last day or 30 days.", \.seconds_without_service)
+        family(
+            "space_unmeasured_seconds", "The part of that period in which nothing was measured.", \.seconds_unmeasured)
+        family("space_refused_requests", "Requests that failed for lack of service.") { Double($0.refused_requests) }
+        family("space_longest_wait_seconds", "The longest wait in an interruption.") { $0.longest_wait_ms / 1000 }
     }
 
     private mutating func addReplication(_ snapshot: NodeSnapshot) {

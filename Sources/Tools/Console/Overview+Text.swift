@@ -1,4 +1,4 @@
-import AdminAPI
+package import AdminAPI
 import Terminal
 
 extension Overview {
@@ -83,7 +83,7 @@ extension Overview {
         return rows.count > 1 ? Self.table(rows) : []
     }
 
-    private static func table(_ rows: [[String?]]) -> [String] {
+    fileprivate static func table(_ rows: [[String?]]) -> [String] {
         let cells = rows.map { row in row.map { $0 ?? "-" } }
         let widths = cells[0].indices.dropLast().map { column in cells.map { $0[column].count }.max()! + 2 }
         return cells.map { row in zip(row, widths + [0]).map { $0.padded(to: $1) }.joined() }
@@ -92,4 +92,28 @@ extension Overview {
 
 extension Summary.Answer {
     fileprivate var text: String { "\(self.title). \(self.detail)\(self.command.map { " (\($0))" } ?? "")" }
+}
+
+extension AvailabilityInfo {
+    /// For `kintsugi space show`, between empty lines.
+    package var text: String {
+        func row(_ name: String, _ period: Period) -> [String?] {
+            func time(_ milliseconds: Double) -> String? { milliseconds > 0 ? duration(milliseconds) : nil }
+            return [
+                name, time(period.seconds_without_service * 1000), "\(period.refused_requests)",
+                time(period.longest_wait_ms), time(period.seconds_unmeasured * 1000),
+            ]
+        }
+        var lines = Overview.table([
+            ["", "without service", "refused requests", "longest wait", "not measured"], row("last day", self.last_day),
+            row("last 30 days", self.last_30_days),
+        ])
+        let failovers: [[String?]] = self.failovers.map {
+            [$0.time, $0.group, $0.from?.description, $0.to?.description, $0.incident?.description, $0.loss]
+        }
+        if !failovers.isEmpty {
+            lines += [""] + Overview.table([["failover", "group", "from", "to", "incident", "loss"]] + failovers)
+        }
+        return ([""] + lines + [""]).joined(separator: "\n")
+    }
 }

@@ -1,10 +1,11 @@
 import AdminAPI
+import Catalog
 
 extension Situation {
     /// What the operator should do, most urgent first.
     func steps(for verdict: Verdict) -> [Answer] {
         var steps = self.stepsForAbsentNodes + verdict.findings.compactMap(\.remedy)
-        if steps.isEmpty, let incident = self.open.last(where: { $0.kind == "network" }) {
+        if steps.isEmpty, let incident = self.open.last(where: { $0.isOf(.network) }) {
             steps.append(Self.checkNetwork(of: incident.blamed))
         }
         if steps.isEmpty, self.own.not_ready == nil, !self.unserved.isEmpty {

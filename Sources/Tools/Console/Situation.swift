@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 
 /// The facts from which a `Verdict` and a `Summary` follow.
 struct Situation {
@@ -21,15 +22,14 @@ struct Situation {
 
     /// The spaces that no node serves.
     var unserved: [String] {
-        let served = Set(self.witnesses.flatMap(\.servedSpaces))
-        return self.spaces.map(\.name).filter { !served.contains($0) }
+        ServiceLevel.unserved(of: self.spaces.map(\.name), served: self.witnesses.map(\.servedSpaces))
     }
 
     var fullSpaces: [String] { Set(self.reports.flatMap { $0.full_spaces ?? [] }).sorted() }
 
     var open: [LedgerEntry] {
         let isFollowed = self.witnesses.contains { $0.follows_incidents != false }
-        return isFollowed ? self.incidents.filter { !$0.isClosed } : []
+        return isFollowed ? self.incidents.filter { !$0.isOver } : []
     }
 
     /// Other nodes have the majority that this one lacks.
@@ -96,36 +96,34 @@ struct Situation {
             return Answer(
                 title: "Unknown", detail: "The lost data of \(named(self.lostDisks)) may have held the newest writes.")
         }
-        if let rollback = self.incidents.last(where: { $0.cause == "rolled back" }) {
-            return Answer(
-                title: "Unknown", detail: "The cluster continued from older disks in incident \(rollback.id).")
-        }
-        let known = self.incidents.reduce(0) { $0 + $1.writesLost }
-        let failovers = self.incidents.flatMap(\.groups)
-        let possible = failovers.filter { $0.writes_lost == nil && $0.space_dropped != true }.reduce(0) {
-            $0 + $1.writes_lost_max
-        }
-        if possible > 0 {
-            return Answer(
-                title: "Up to \(counted(known + possible, "write"))",
-                detail: "A primary-backup space failed over. Only its former primary's disk can give the count.")
-        }
-        if self.quarantined > known {
+        let loss = self.incidents.map(\.lastingLoss).reduce(.exactly(0), +)
+        if let count = loss.count, self.quarantined > count {
             return Answer(
                 title: counted(self.quarantined, "write"), detail: "Check the quarantine.",
                 command: "kintsugi quarantine list")
         }
-        if let last = self.incidents.last(where: { $0.writesLost > 0 }) {
-            return Answer(
-                title: counted(known, "write"), detail: "Most recently in incident \(last.id). Check the quarantine.",
-                command: "kintsugi quarantine list")
+        if let last = self.incidents.last(where: { loss == .unknown ? $0.loss == .unknown : !$0.lastingLoss.isNone }) {
+            let title =
+                loss.quantity.prefix(1).uppercased() + loss.quantity.dropFirst()
+                + (loss == .unknown ? "" : loss.bound == 1 ? " write" : " writes")
+            return switch loss {
+            case .unknown:
+                Answer(title: title, detail: "The cluster continued from older disks in incident \(last.id).")
+            case .atMost:
+                Answer(
+                    title: title,
+                    detail: "A primary-backup space failed over. Only its former primary's disk can give the count.")
+            case .exactly:
+                Answer(
+                    title: title, detail: "Most recently in incident \(last.id). Check the quarantine.",
+                    command: "kintsugi quarantine list")
+            }
         }
-        // No node timed a failover that happened while all were down.
-        let mayHaveLost =
-            !self.nodes(in: .down).isEmpty && self.incidents.contains { $0.cause == "all down" }
-            && self.own.spaces.contains { $0.strategy == .primaryBackup }
-        let scope = failovers.contains { $0.space_dropped == true } ? " of a space that still exists" : ""
-        return self.own.has_majority && self.unserved.isEmpty && !mayHaveLost
+        guard self.knowsLedger else { return Answer(title: "Unknown", detail: "The incidents could not be read.") }
+        let scope =
+            self.incidents.flatMap(\.groups).contains { $0.space_dropped == true }
+            ? " of a space that still exists" : ""
+        return self.own.has_majority && self.unserved.isEmpty
             ? Answer(title: "Nothing", detail: "No listed incident lost an acknowledged write\(scope).")
             : Answer(title: "Nothing so far", detail: "Absent nodes may hold the newest writes. Keep their disks.")
     }

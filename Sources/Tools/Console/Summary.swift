@@ -1,3 +1,5 @@
+import Catalog
+
 /// What an operator needs first: one sentence, and the answers to four questions.
 struct Summary: Encodable, Equatable, Sendable {
     struct Answer: Encodable, Equatable, Sendable {

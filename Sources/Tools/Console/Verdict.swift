@@ -1,12 +1,8 @@
+package import Catalog
+
 /// The cluster's health. `status`, `top`, the console and the metrics all take it from here.
 package struct Verdict: Equatable, Sendable {
-    package enum Level: String, Encodable, Sendable {
-        case healthy
-        /// Every space is served, but something is wrong or needs attention.
-        case degraded
-        /// No node that could be asked serves some space.
-        case unavailable
-    }
+    package typealias Level = ServiceLevel
 
     /// One thing that is wrong.
     struct Finding: Equatable, Sendable {
@@ -36,10 +32,7 @@ package struct Verdict: Equatable, Sendable {
     /// Whether all that the verdict covers is known.
     var isComplete: Bool { self.unchecked.isEmpty && self.isLedgerChecked }
 
-    package var level: Level {
-        guard self.unserved.isEmpty else { return .unavailable }
-        return self.findings.isEmpty ? .healthy : .degraded
-    }
+    package var level: Level { Level(unserved: self.unserved, problems: self.findings.count) }
 
     /// A clause that explains the level.
     package var reason: String {

@@ -1,6 +1,7 @@
 import AdminAPI
 import ByteText
 import Client
+import Console
 import FoundationEssentials
 import Glibc
 import Journal
@@ -139,7 +140,7 @@ package final class Demo {
     }
 
     /// Waits until the incident is closed, and prints its row.
-    private func conclude(_ what: String, node: Int, since: [IncidentInfo], gap: UInt64, counts: Bool) throws {
+    private func conclude(_ what: String, node: Int, since: [LedgerEntry], gap: UInt64, counts: Bool) throws {
         let incident = try self.cluster.awaitClosed(node, since: since).last!
         self.workload.setDown(node, false)
         func text(_ value: Double?, _ digits: Int = 1) -> String { value.map { fixed($0, digits) } ?? "-" }

@@ -1,5 +1,7 @@
 import AdminAPI
+import Catalog
 import Client
+import Console
 import Glibc
 import LocalCluster
 import Platform
@@ -51,27 +53,27 @@ extension LocalCluster {
         }
     }
 
-    func incidents() -> [IncidentInfo] {
+    func incidents() -> [LedgerEntry] {
         var view = ClusterView(self)
         guard let text = view.incidentsJSON() else { return [] }
-        return AdminJSON.decode(IncidentList.self, from: text)?.incidents ?? []
+        return LedgerEntry.list(text.utf8) ?? []
     }
 
     /// The node's incidents that are new or have recurred since the ledger was `earlier`, once all are closed and `suffice`.
     /// Their times cannot tell: a node dates an event by the start of its turn, which may precede the fault.
     func awaitClosed(
-        _ node: Int, since earlier: [IncidentInfo], until suffice: ([IncidentInfo]) -> Bool = { !$0.isEmpty }
+        _ node: Int, since earlier: [LedgerEntry], until suffice: ([LedgerEntry]) -> Bool = { !$0.isEmpty }
     )
-        throws -> [IncidentInfo]
+        throws -> [LedgerEntry]
     {
         try waitFor("the incidents of node \(node) to close") {
             let found = self.incidents().filter { incident in
-                incident.node == node
+                incident.node == node && !incident.isCaused(by: .unexplained)
                     && !earlier.contains {
                         ($0.id, $0.count, $0.cause) == (incident.id, incident.count, incident.cause)
                     }
             }
-            return suffice(found) && found.allSatisfy { $0.state == "closed" } ? found : nil
+            return suffice(found) && found.allSatisfy(\.isClosed) ? found : nil
         }
     }
 

@@ -1,5 +1,7 @@
 import AdminAPI
+import Catalog
 import Client
+import Console
 import FoundationEssentials
 import Glibc
 import Journal
@@ -125,8 +127,8 @@ package final class RotDrill {
             round.failure = failure.message
             try self.giveUp(node, path)
         }
-        let booked = self.incidents(of: node).filter { !known.contains($0.id) && $0.kind == "data" }
-        round.bytes_repaired = booked.reduce(0) { $0 + ($1.bytes_repaired ?? 0) }
+        let booked = self.incidents(of: node).filter { !known.contains($0.id) && $0.isOf(.data) }
+        round.bytes_repaired = booked.reduce(0) { $0 + UInt64(clamping: $1.bytes_repaired) }
         round.incidents = booked.map(\.cause)
         self.workload.setDown(node, false)
         return round
@@ -140,7 +142,7 @@ package final class RotDrill {
         try self.cluster.restart(node)
     }
 
-    private func incidents(of node: Int) -> [IncidentInfo] {
+    private func incidents(of node: Int) -> [LedgerEntry] {
         self.cluster.incidents().filter { $0.node == node }
     }
 

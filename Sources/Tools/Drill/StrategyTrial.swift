@@ -2,6 +2,7 @@ import AdminAPI
 import Bench
 import CKintsugi
 import Client
+import Console
 import FoundationEssentials
 import Glibc
 import Journal

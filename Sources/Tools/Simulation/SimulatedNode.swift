@@ -119,10 +119,8 @@ final class SimulatedNode {
     /// The disk was wiped or put back: under whose name it must not go on. Nil once another disk is a voter in its place.
     var lostMember: MemberID?
     var isDamaged: Bool { self.lostMember != nil }
-    /// All incidents that its disk has held in the file of them: none of them may be missing in the end.
-    var notedIncidents: [UInt64: OpenIncidents.Word] = [:]
-    /// What the file of them held after the last write of it.
-    var lastIncidents: [OpenIncidents.Word] = []
+    /// All that its disk has held in the file of them: none may be missing in the end.
+    var notedFacts = FactSet()
     /// Groups whose state here went wrong, as nobody has found out yet or set right.
     var wrongStates: [GroupID: WrongState] = [:]
     /// Snapshots of such a state that came to count, as nobody said what it is to be: the next start reads them back.

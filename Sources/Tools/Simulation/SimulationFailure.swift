@@ -87,8 +87,18 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case requestsAnswered
     /// The ledger of incidents is the same on all nodes.
     case equalLedgers
-    /// A single detectable fault is recorded once, with its kind and its nodes.
+    /// A detectable fault is recorded once, with its cause, nodes and figures, and the verdict agrees.
     case faultsRecorded
+    /// Each change of leader that committed anything is in the ledger.
+    case failoversRecorded
+    /// A recorded loss covers the true one, and only narrows. Nothing else changes a closed incident.
+    case lossesCovered
+    /// Each refusal and each long wait is in the ledger, unless its node has died since.
+    case interruptionsRecorded
+    /// The ledger has no lost disk and no restart that did not happen.
+    case nothingInvented
+    /// What a node has written down reaches the ledger, an incident and the totals.
+    case factsKept
     /// Messages between nodes survive their own encoding.
     case wireRoundTrip
     /// After the healing, balancing comes to rest with the copies spread over zones and nodes.

@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -167,7 +168,7 @@ extension World {
             return true
         }
         // A disk that was lost takes its words along: also those that it wrote while it did not know yet.
-        node.notedIncidents.removeAll()
+        node.notedFacts = FactSet()
         let kept = node.disk.list("").filter { name in
             name == Self.next || Self.seedFiles.contains(name)
                 || (Self.identityFiles.contains(name)

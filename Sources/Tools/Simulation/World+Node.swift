@@ -81,7 +81,7 @@ extension World {
         configuration.peerRuns = self.peerRuns(of: node) ?? PeerRuns()
         self.faults.fileRot.noteForgottenRuns(node)
         let incidents = self.openIncidents(of: node)
-        self.checks.ledger.forgetLostWords(of: node, found: incidents)
+        self.checks.ledger.forgetRottenFacts(of: node)
         guard self.mendIncidents(incidents, node, isCutShort: death == .inIncidents) else {
             node.expected = node.journal!.die(&self.random)
             return self.diesAtStart(node)
@@ -91,7 +91,6 @@ extension World {
         configuration.restoration = self.restoration(of: node)
         configuration.strategy = self.options.strategy
         if self.mayLoseTails { configuration.maxLag = Self.maxLag }
-        configuration.boot = node.bootOffset
         configuration.lastAlive = self.options.bug == .missesOwnAbsence ? nil : node.lastAlive
         configuration.wall = node.wall(at: self.now)
         // A planted bug: with `readHeartbeats` it makes one clock count, at once, and wait for it where it is behind.

@@ -69,11 +69,12 @@ extension World {
                 node.core!.peerWatch.isBusy(peer.member.node, for: .seconds(3600))
             }
         }
-        node.lastAlive = node.wall(at: self.now)
+        if node.core!.isMeasuring { node.lastAlive = node.wall(at: self.now) }
         let isFull = if case .full = node.disk.condition { true } else { false }
         node.core!.disks.checkedFreeSpace(isExhausted: isFull || node.disk.freeBytes == 0)
         self.ballast?.measureRoom(of: node)
         self.archive?.ticked(node)
+        self.options.bug?.misleadLedger(of: node.core!, isDiskFull: isFull)
         node.core!.tick()
         self.access?.followAccounts(at: node)
         self.scheduleTurn(node)

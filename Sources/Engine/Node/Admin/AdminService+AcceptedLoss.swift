@@ -8,7 +8,7 @@ extension AdminService {
     /// Enters the loss in the ledger before the recovery that causes it. If the node dies in between, the ledger lists a loss
     /// too many, and never one too few.
     func recordAcceptedLoss(
-        _ change: Incident.GroupChange, of loss: String = "the writes that only the lost replicas had",
+        _ change: LegacyRecord.GroupChange, of loss: String = "the writes that only the lost replicas had",
         _ completion: @escaping AdminCompletion, then recover: @escaping () -> Void
     ) {
         // Older nodes do not know the incident's cause.

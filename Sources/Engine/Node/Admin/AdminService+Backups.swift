@@ -46,7 +46,7 @@ extension AdminService {
         guard self.core.hasAgreed(on: .archives) else {
             return completion(.failure(.refused("the ledger takes this only when all nodes are upgraded")))
         }
-        let incident = Incident(
+        let incident = LegacyRecord(
             closed: kind == .gap ? .archiveGap : .restored, at: self.node.identity.node, run: self.node.identity.run,
             time: Clock.wall, isPlanned: kind == .restored, actions: actions)
         self.node.write(CatalogCommand.report(incident).encoded(), to: .system) { [node] answer in

@@ -35,7 +35,7 @@ extension AdminService {
         let halted = self.describe(subject)
         guard !subject.maySkip else { return completion(.success(.skipped(halted))) }
         let me = self.node.identity.node
-        let change = Incident.GroupChange(
+        let change = LegacyRecord.GroupChange(
             group: subject.command.group, from: me, to: me, term: subject.command.point.entry.term)
         let loss = "the command of entry \(halted.index) in \(halted.space), which may have been acknowledged"
         self.recordAcceptedLoss(change, of: loss, completion) {

@@ -117,7 +117,7 @@ extension AdminService {
     ) {
         self.node.change(self.core.control.planner.command(for: change)) { outcome in
             let now = Clock.monotonic
-            guard case .failure(let refusal) = outcome, refusal.description.hasSuffix(CatalogRefusal.copiesBehind),
+            guard case .failure(let refusal) = outcome, CatalogRefusal(refusal.description).mayPass,
                 now < deadline
             else { return answer(outcome) }
             self.node.when({ self.core.control.planner.areCopiesInSync(of: change.name) }, atMost: deadline - now) {
@@ -144,7 +144,11 @@ extension AdminService {
             guard isCurrent || self.node.hasServed else {
                 return completion(.failure(.timedOut("the node is starting, and has no catalog yet")))
             }
-            completion(.success(self.list(self.core.spaces.filter { name == nil || $0.name == name })))
+            var infos = self.infos(self.core.spaces.filter { name == nil || $0.name == name })
+            if name != nil, !infos.isEmpty {
+                infos[0].availability = AvailabilitySource(self.core).infos(of: name).first
+            }
+            completion(.success(.spaces(SpaceList(spaces: infos))))
         }
         if self.core.reachesMajority { self.node.catchUp(answer) } else { answer(isCurrent: false) }
     }

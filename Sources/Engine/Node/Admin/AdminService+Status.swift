@@ -73,7 +73,7 @@ extension AdminService {
         }
         if self.core.groupStatus.contains(where: \.isRecovering) { return .recovering }
         if self.node.hasServed, !self.core.book.hasSupervisedCopies(self.node.identity.node) { return .recovering }
-        return self.node.hasServed && self.core.reporter.isReadyForOthers ? .up : .starting
+        return self.node.hasServed && self.core.health.isReadyForOthers ? .up : .starting
     }
 
     /// Empty if unknown.

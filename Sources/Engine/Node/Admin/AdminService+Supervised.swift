@@ -69,7 +69,8 @@ extension AdminService {
         else {
             return supervisor.recover(group, completion)
         }
-        let change = Incident.GroupChange(group: group, from: former, to: self.node.identity.node, term: last.term + 1)
+        let change = LegacyRecord.GroupChange(
+            group: group, from: former, to: self.node.identity.node, term: last.term + 1)
         self.recordAcceptedLoss(change, completion) { supervisor.recover(group, completion) }
     }
 

@@ -47,7 +47,7 @@ package final class Recoverer: CorePart {
     }
 
     /// For the ledger.
-    package func change(by recovery: Recovery) -> Incident.GroupChange {
+    package func change(by recovery: Recovery) -> LegacyRecord.GroupChange {
         let record = self.catalog.records[recovery.group] ?? .ofVotingGroup
         let node = recovery.primary.member.node
         let former = record.primary?.member ?? record.former ?? recovery.lost.first

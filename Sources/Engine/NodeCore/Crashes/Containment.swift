@@ -232,15 +232,6 @@ package final class Containment: CorePart {
         self.book.repaired(.halted, bytes: 0, action: action)
     }
 
-    /// The spaces that no node serves, because their leaders have halted too.
-    var spacesOut: [GroupID] {
-        let out = self.table.groups.filter { group in
-            guard let command = group.halt?.command else { return false }
-            return group.replica.leader.map { self.ledger[command]?.testimony(of: $0.node) != nil } ?? true
-        }
-        return out.map(\.id)
-    }
-
     /// After the groups' ticks.
     func tick() {
         if !self.table.isCatalogCurrent, self.table.catalogQuestion == .none {

@@ -39,6 +39,8 @@ final class Group: Entrance {
     unowned var agenda: Agenda?
     /// `isQuiet` at the first tick after its last part in a turn.
     var wasQuiet = false
+    /// It then led a state that changes with time.
+    var awaitsTime = false
     /// Bytes of its state, and of a space's log, at the last tick.
     var countedMemory = 0
     var countedLog = 0
@@ -59,6 +61,9 @@ final class Group: Entrance {
     /// Runs that asked for their session while this node leads.
     var sessionsAsked: [(NodeID, Run)] = []
 
+    /// The latest that this run has known, for the ledger.
+    var leaders: [(leader: NodeID, term: Term)] = []
+    static let maxLeaders = 8
     /// Role and leader as last told to the shell.
     var announced: (role: Role, term: Term, leader: NodeID?)?
     /// Last index that this leader proposed and whose own write is not yet durable.
@@ -153,6 +158,11 @@ final class Group: Entrance {
     /// Whether this node's clients are answered from it.
     var hasClients: Bool { !(self.host?.isBesideGuest ?? false) }
     var isLeader: Bool { self.replica.role == .leader }
+    var isSupervised: Bool { self.kind?.rules.isSupervised == true }
+    /// It knows a commit of the present term, and so all earlier ones.
+    var isCurrent: Bool {
+        self.replica.leader != nil && self.replica.term(at: self.replica.commitIndex) == self.replica.term
+    }
     /// There is an applied state to serve from: none is being read back, none is lost, and it is neither in doubt nor halted.
     var hasState: Bool {
         self.incoming?.machine == nil && !(self.healing?.lacksState ?? false) && self.divergence == nil

@@ -39,6 +39,7 @@ extension NodeCore {
         self.call.begin(entry)
         switch entry.kind {
         case .empty:
+            self.book.noteTerm(begunBy: entry, in: group)
             if !entry.payload.isEmpty { self.tails.endStreams(of: group, at: entry.index) }
         case .membership, .time:
             break

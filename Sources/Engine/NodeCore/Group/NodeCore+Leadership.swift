@@ -1,6 +1,6 @@
 import Replication
 
-/// What follows from who leads: where requests go, what the shell is told, what an incident's account notes.
+/// What follows from who leads: where requests go, and what the shell is told.
 extension NodeCore {
     func followLeadership(of group: Group) {
         let role = group.replica.role
@@ -10,7 +10,8 @@ extension NodeCore {
         // One that closes holes first serves nobody, and its own clients' writes enter no log meanwhile.
         let served: (leader: NodeID, term: Term)? = group.replica.isRecovering ? nil : leader.map { ($0, term) }
         if served?.leader != group.servedBy?.leader || served?.term != group.servedBy?.term {
-            group.servedBy = served
+            (group.servedBy, group.isWatched) = (served, true)
+            if let served { group.leaders = group.leaders.suffix(Group.maxLeaders - 1) + [served] }
             group.received = ReceivedStreams()
             group.bound.refusedUntil = nil
             group.bound.lacksDisksUntil = nil
@@ -35,6 +36,5 @@ extension NodeCore {
             self.effects.events.append(.roleChanged(group.id, role, term, leader: leader))
             if before?.role == .leader, role != .leader { self.effects.events.append(.handedOver(group.id)) }
         }
-        self.book.noteLeadership(of: group)
     }
 }

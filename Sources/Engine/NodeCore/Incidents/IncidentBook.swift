@@ -1,76 +1,83 @@
 package import Catalog
+import Formats
 package import Replication
 
-/// Where the parts record faults and repairs. It decides nothing for them, and `IncidentReporter` takes it to the
-/// ledger.
+/// This node's observations, until the ledger has them. The parts say here what is wrong, and what they have repaired.
 package final class IncidentBook: CorePart {
-    /// What to do about this node's own incidents.
-    var incidents: IncidentTracker
-    var diskAccount: OwnFaultAccount
-    var clockAccount: OwnFaultAccount
+    /// For so long after a fault has begun, slight waits are measured too.
+    private static let alertness = Nanoseconds.seconds(5)
+
+    var conditions: ConditionSet
+    /// Facts that are not over, or that the ledger may lack.
+    var outbox: FactSet
+    var clock: LedgerClock
+    /// The node has taken clients in this run.
+    var hasServed = false
+    private(set) var alertUntil = Instant(nanoseconds: 0)
     private(set) var supervised: [GroupID: SupervisedSpace] = [:]
-    private var fullDisk = FullDiskEpisode()
+    /// Those whose failovers have changed.
+    private var unreported: Set<GroupID> = []
+    /// What the parts have found, and not repaired yet.
+    private(set) var damage: [Incident.Cause] = []
+    private(set) var fullDisk = FullDiskEpisode()
     /// Found by the scrubber in this run, and put right again.
     private var rotFound = 0
     private var rotRepaired = 0
 
     override init(_ table: GroupTable) {
         let configuration = table.configuration
-        self.incidents = IncidentTracker(
-            me: configuration.me.node, run: configuration.run, file: configuration.openIncidents,
-            boot: configuration.boot, now: table.now, wall: configuration.wall)
-        self.diskAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 1 << 19)
-        self.clockAccount = OwnFaultAccount(me: configuration.me.node, run: configuration.run, first: 3 << 18)
+        self.conditions = ConditionSet(me: configuration.me.node, run: configuration.run)
+        self.outbox = configuration.openIncidents.facts
+        self.clock = LedgerClock(Reading(table.now, wall: configuration.wall))
         super.init(table)
+        self.resume(self.outbox) { _ in true }
     }
 
-    func groups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
-        let led = self.table.groups.filter { $0.replica.leader?.node == node && !$0.isSupervised }
-        let own: [(group: GroupID, term: Term)] = led.map { ($0.id, $0.replica.term) }
-        return own + self.supervisedGroups(ledBy: node)
-            + self.table.guests.filter { $0.lastHost == node && self.table.groups[$0.id] == nil }.map {
-                ($0.id, $0.term)
-            }
-    }
+    var reading: Reading { self.clock.reading(at: self.now) }
+    package var hasOpenIncidents: Bool { !self.conditions.isEmpty }
 
-    func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
-        let led = self.groups(ledBy: node)
-        // A node that was removed ends: that is no fault.
-        guard !led.isEmpty || !self.roster.register.isLeaving(node) else { return }
-        let lastGood = self.roster.peers.first { $0.member.node == node }?.lastGood ?? self.now
-        let kind: Incident.Cause =
-            switch cause {
-            case .refused: .killed
-            case .silent: .silent
-            case .restarted: .restarted
-            }
-        self.incidents.suspected(
-            node, run: run, cause: kind, lastGood: lastGood, led: led, now: self.now, wall: self.wall)
-    }
-
-    func noteLeadership(of group: Group) {
-        guard !group.isSupervised else { return }
-        if group.isLeader {
-            if group.replica.hasCommittedInTerm {
-                self.incidents.committed(in: group.id, term: group.replica.term, now: self.now)
-            }
-        } else if let leader = group.replica.leader {
-            let term = group.replica.term
-            self.noteLeader(
-                leader.node, of: group.id, term: term,
-                hasCommitted: group.replica.term(at: group.replica.commitIndex) == term)
+    /// Takes over facts that their observers will not finish.
+    func resume(_ facts: FactSet, where isOrphan: (FactKey) -> Bool) {
+        for condition in facts.conditions.all where !condition.isOver && isOrphan(condition.key) {
+            self.conditions.resume(condition)
+        }
+        for var interruption in facts.interruptions.all where !interruption.isOver && isOrphan(interruption.key) {
+            interruption.isOver = true
+            self.outbox.interruptions.take(interruption)
         }
     }
 
-    func noteLeader(_ leader: NodeID, of group: GroupID, term: Term, hasCommitted: Bool) {
-        self.incidents.ledElsewhere(group, by: leader, term: term, hasCommitted: hasCommitted, now: self.now)
-        self.diskAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
-        self.clockAccount.ledElsewhere(group, by: leader, term: term, now: self.now)
+    // MARK: Conditions
+
+    func notice(_ symptom: Symptom, since: Instant? = nil) {
+        if self.conditions.notice(symptom, since: since, now: self.reading) {
+            self.alertUntil = self.now + Self.alertness
+        }
     }
 
-    package var hasOpenIncidents: Bool {
-        self.incidents.count > 0 || self.diskAccount.isOpen || self.clockAccount.isOpen
+    func own(_ cause: Incident.Cause, window: Nanoseconds = 0) -> Symptom {
+        Symptom(cause, of: self.configuration.me.node, run: self.configuration.run, window: window)
     }
+
+    /// It lasts until `repairedAll`.
+    /// - Parameter window: since when it may have been so; 0 if that is not known.
+    package func damaged(_ cause: Incident.Cause, window: Nanoseconds = 0) {
+        if !self.damage.contains(cause) { self.damage.append(cause) }
+        self.notice(self.own(cause, window: window))
+    }
+
+    package func repaired(_ cause: Incident.Cause, bytes: Int, action: String) {
+        self.conditions.note(cause, bytes: bytes, action: action)
+    }
+
+    package func repairedAll(_ cause: Incident.Cause) { self.damage.removeAll { $0 == cause } }
+
+    /// Whether the disk is too full for chunks, or for a space to grow.
+    func noteRoom(_ room: DiskRoom, isFull: Bool) {
+        self.fullDisk.follow(isFull: isFull || self.damage.contains(.diskFull), room: room, now: self.now)
+    }
+
+    // MARK: Rot
 
     func noteRot(_ window: Nanoseconds) {
         self.rotFound += 1
@@ -114,71 +121,51 @@ package final class IncidentBook: CorePart {
         self.repairedRot(bytes: 0, "\(name) written anew")
     }
 
-    /// Opens an incident of this node's own.
-    /// - Parameter window: since when it may have been so; 0 if that is not known.
-    func damaged(_ cause: Incident.Cause, window: Nanoseconds = 0, led: [(group: GroupID, term: Term)] = []) {
-        self.incidents.damaged(
-            cause, run: self.configuration.run, window: window, led: led, now: self.now, wall: self.wall)
-    }
-
-    func repaired(_ cause: Incident.Cause, bytes: Int, action: String) {
-        self.incidents.repaired(cause, bytes: bytes, action: action)
-    }
-
-    func repairedAll(_ cause: Incident.Cause) { self.incidents.repairedAll(cause, now: self.now) }
-
-    func noteDelay(_ request: Impact.Waiting) {
-        self.incidents.note(request, now: self.now)
-        self.diskAccount.note(request, now: self.now)
-        self.clockAccount.note(request, now: self.now)
-    }
-
     func countRot(found: Int = 0, repaired: Int = 0) {
         self.rotFound += found
         self.rotRepaired += repaired
     }
 
-    /// Whether anything on this node finds the disk too full.
-    func noteRoom(_ room: DiskRoom, isFull: Bool) {
-        if self.fullDisk.hasEnded(isFull: isFull, room: room, now: self.now) { self.repairedAll(.diskFull) }
-        if isFull { self.damaged(.diskFull) }
+    // MARK: Failovers
+
+    /// Every replica that applies the first entry of a term reports it, because its leader may die before it can.
+    func noteTerm(begunBy entry: Entry, in group: Group) {
+        guard !group.isSupervised, let before = group.replica.term(at: entry.index - 1), before > 0,
+            before != entry.term
+        else { return }
+        func leader(_ term: Term) -> NodeID? { group.leaders.first { $0.term == term }?.leader }
+        // The entry has the time of the one before it, which is the best date for a change that this run has not seen.
+        let isSeen =
+            group.isLeader && group.replica.term == entry.term || group.leaders.contains { $0.term < entry.term }
+        self.outbox.failovers.take(
+            Failover(
+                of: group.id, term: entry.term, from: leader(before), to: leader(entry.term),
+                at: isSeen ? self.reading.wall : entry.time))
     }
 
     /// - Parameter space: nil once it is dropped.
     package func supervise(_ group: GroupID, as space: SupervisedSpace?) {
+        if space?.failovers != self.supervised[group]?.failovers { self.unreported.insert(group) }
         self.supervised[group] = space
-        guard let space, let primary = space.primary else { return }
-        self.noteLeader(primary, of: group, term: space.term, hasCommitted: true)
+        self.table.entrance(group)?.isWatched = true
+    }
+
+    /// Their record has no dates, so it adds none from before the first that the ledger has.
+    func noteSupervisedFailovers() {
+        for group in self.unreported.sorted() {
+            let failovers = self.supervised[group]?.failovers ?? []
+            guard let first = (self.catalog.ledger.failovers(of: group).first ?? failovers.last)?.key.term else {
+                continue
+            }
+            for var failover in failovers where failover.key.term >= first {
+                failover.time = self.reading.wall
+                self.outbox.failovers.take(failover)
+            }
+        }
+        self.unreported.removeAll()
     }
 
     package func supervision(of group: GroupID) -> SupervisedSpace? { self.supervised[group] }
-
-    package func noteWaiting(forSupervised group: GroupID, since: Instant) {
-        self.incidents.note(Impact.Waiting(group: group, since: since, dependsOnAll: false), now: self.now)
-    }
-
-    /// Opens an incident for this node's copy.
-    package func supervisedCopyFailed(_ cause: Incident.Cause, of group: GroupID, window: Nanoseconds) {
-        // A primary with a corrupt page serves until it has handed over.
-        let led = self.supervisedGroups(ledBy: self.configuration.me.node).filter {
-            $0.group == group && (cause == .postgresFailed || cause == .diskFull)
-        }
-        if cause == .diskFull { self.fullDisk.starvesSupervised = true }
-        self.damaged(cause, window: window, led: led)
-    }
-
-    package func noteOnSupervisedCopy(_ cause: Incident.Cause, _ action: String) {
-        self.repaired(cause, bytes: 0, action: action)
-    }
-
-    package func supervisedCopyRepaired(_ cause: Incident.Cause) {
-        guard cause == .diskFull else { return self.repairedAll(cause) }
-        self.fullDisk.starvesSupervised = false
-    }
-
-    func supervisedGroups(ledBy node: NodeID) -> [(group: GroupID, term: Term)] {
-        self.supervised.filter { $0.value.primary == node }.sorted { $0.key < $1.key }.map { ($0.key, $0.value.term) }
-    }
 
     package func hasSupervisedCopies(_ node: NodeID) -> Bool {
         !self.supervised.values.contains { $0.recovering.contains(node) }

@@ -18,11 +18,6 @@ struct LinkWatch {
     /// Longer than the time between two probes.
     private static let probeValidity = Nanoseconds.seconds(3)
 
-    /// How long a symptom must last to be recorded: for a round trip or a chunk port, more than one probe.
-    static func confirmation(of cause: Incident.Cause) -> Nanoseconds {
-        cause == .noAnswer ? .milliseconds(300) : cause == .slowLink ? .milliseconds(1200) : .milliseconds(2500)
-    }
-
     mutating func excuse(now: Instant) { self.excusedAt = now }
 
     /// One of the two cores has not turned for so long.
@@ -55,12 +50,24 @@ struct LinkWatch {
 }
 
 extension Peer {
-    func shows(_ cause: Incident.Cause, now: Instant) -> Bool {
-        switch cause {
-        case .noAnswer: self.run != 0 && !self.isSuspected && (self.isMute || self.isDeaf)
-        case .slowLink: !self.isUnreachable && self.link.isSlow
-        case .chunkPort: !self.isUnreachable && self.link.isChunkPortClosed(now: now)
-        default: false
+    /// Of a peer whose heartbeats arrive. A round trip or a chunk port is confirmed by more than one probe.
+    func linkSymptoms(hasCostService: @autoclosure () -> Bool, now: Instant) -> [Symptom] {
+        func symptom(_ cause: Incident.Cause, window: Nanoseconds, after milliseconds: UInt64) -> [Symptom] {
+            [
+                Symptom(
+                    cause, of: self.member.node, run: self.run, window: window,
+                    confirmation: .milliseconds(milliseconds))
+            ]
         }
+        if self.isMute || self.isDeaf {
+            // Without recent heartbeats it may be dead, which the failure detector finds out.
+            guard now - self.lastBeat < .milliseconds(200) else { return [] }
+            return symptom(
+                .noAnswer, window: max(self.awaited.waited(now: now), self.waitedForUs),
+                after: hasCostService() ? 0 : 300)
+        }
+        let probes = 2 * max(self.awaited.roundTrip.estimate, AwaitedAnswer.probeInterval)
+        return (self.link.isSlow ? symptom(.slowLink, window: probes, after: 1200) : [])
+            + (self.link.isChunkPortClosed(now: now) ? symptom(.chunkPort, window: .seconds(3), after: 2500) : [])
     }
 }

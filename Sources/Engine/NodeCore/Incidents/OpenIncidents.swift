@@ -1,69 +1,20 @@
-import Catalog
+package import Catalog
 import Formats
 import Replication
 
-/// Incidents that a node follows and that the ledger may not have yet, as they are kept beside its journal: what one that
-/// dies knew, its next run goes on with.
+/// The facts that wait on a node, as they are kept beside its journal for its next run.
 ///
-/// In an envelope (`IncidentsEnvelope`): u64 boot, u32 count, incidents.
-///
-/// An incident is u64 detected (the machine's clock since its boot), u64 age before that, u32 groups without a leader, each
-/// u64 group, u64 term, then as the ledger has it.
+/// In an envelope (`IncidentsEnvelope`): 12 zero bytes, and a `FactSet`. Up to 0.8.0: u64 boot, u32 count, and for each
+/// incident two u64 times, u32 groups of 16 bytes each, and a `LegacyRecord`.
 package struct OpenIncidents: Sendable, Equatable {
-    struct Item: Sendable, Equatable {
-        var report: Incident
-        var detectedAt: Instant
-        var ageBefore: Nanoseconds
-        var leaderless: [Leaderless]
-    }
-
-    struct Leaderless: Sendable, Equatable {
-        var group: GroupID
-        var term: Term
-    }
-
     /// Counts writings over all runs: of two copies the later one counts.
     package var number: UInt64 = 0
-    /// Names the time since the machine started: only within it can its clock be compared; 0: not known.
-    var boot: UInt64 = 0
-    var items: [Item] = []
+    package var facts = FactSet()
 
     package init() {}
 
-    /// An incident by what its observer calls it.
-    package struct Word: Sendable, CustomStringConvertible {
-        let kind: Incident.Kind
-        let node: NodeID
-        let run: Run
-        package let episode: UInt64
-
-        package var description: String { "\(self.kind) \(self.node) run \(self.run), episode \(self.episode)" }
-    }
-
-    package var words: [Word] {
-        self.items.map {
-            Word(kind: $0.report.kind, node: $0.report.node, run: $0.report.run, episode: $0.report.accounts[0].episode)
-        }
-    }
-
-    /// More than are ever followed.
-    static let limit = 128
-
     package var file: [UInt8] {
-        var out: [UInt8] = []
-        out.append(littleEndian: self.boot)
-        out.append(littleEndian: UInt32(self.items.count))
-        for item in self.items {
-            out.append(littleEndian: item.detectedAt.nanoseconds)
-            out.append(littleEndian: item.ageBefore)
-            out.append(littleEndian: UInt32(item.leaderless.count))
-            for group in item.leaderless {
-                out.append(littleEndian: group.group.rawValue)
-                out.append(littleEndian: group.term)
-            }
-            out.append(contentsOf: item.report.encoded())
-        }
-        return IncidentsEnvelope.close(out, number: self.number)
+        IncidentsEnvelope.close([UInt8](repeating: 0, count: 12) + self.facts.encoded, number: self.number)
     }
 
     /// The later of the copies that can be read; empty where none can: then what earlier runs had not told is lost.
@@ -75,32 +26,59 @@ package struct OpenIncidents: Sendable, Equatable {
 
     /// Nil where the bytes are not such a file, whole.
     package init?(file bytes: [UInt8]) {
-        guard let (number, body) = IncidentsEnvelope.open(bytes) else { return nil }
-        let parsed = body.withUnsafeBytes { raw -> OpenIncidents? in
-            var cursor = ByteCursor(raw)
-            guard let boot = cursor.u64(), let count = cursor.u32(), count <= UInt32(Self.limit) else { return nil }
-            var found = OpenIncidents()
-            found.number = number
-            found.boot = boot
-            for _ in 0..<count {
-                guard let detected = cursor.u64(), let age = cursor.u64(), let groups = cursor.u32(), groups <= 1024
-                else { return nil }
-                var leaderless: [Leaderless] = []
-                for _ in 0..<groups {
-                    guard let group = cursor.u64(), let term = cursor.u64() else { return nil }
-                    leaderless.append(Leaderless(group: GroupID(rawValue: group), term: term))
-                }
-                var offset = cursor.offset
-                guard let report = Incident(raw, at: &offset), report.accounts.count == 1 else { return nil }
-                _ = cursor.bytes(offset - cursor.offset)
-                found.items.append(
-                    Item(
-                        report: report, detectedAt: Instant(nanoseconds: detected), ageBefore: age,
-                        leaderless: leaderless))
-            }
-            return cursor.isAtEnd ? found : nil
+        guard let (number, body) = IncidentsEnvelope.open(bytes), let facts = body.withUnsafeBytes(Self.facts) else {
+            return nil
         }
-        guard let parsed else { return nil }
-        self = parsed
+        (self.number, self.facts) = (number, facts)
+    }
+
+    private static func facts(in body: UnsafeRawBufferPointer) -> FactSet? {
+        var (cursor, facts) = (ByteCursor(body), FactSet())
+        guard cursor.u64() != nil, let count = cursor.u32() else { return nil }
+        if count == 0, !cursor.isAtEnd { return FactSet(encoded: cursor.rest) }
+        for _ in 0..<count {
+            guard cursor.bytes(16) != nil, let groups = cursor.u32(), cursor.bytes(16 * Int(groups)) != nil else {
+                return nil
+            }
+            var offset = cursor.offset
+            guard let record = LegacyRecord(body, at: &offset) else { return nil }
+            _ = cursor.bytes(offset - cursor.offset)
+            for condition in record.conditions { facts.conditions.take(condition) }
+        }
+        return cursor.isAtEnd ? facts : nil
+    }
+}
+
+/// When the file of open incidents is written: one writing at a time, after one that failed a second's pause.
+struct IncidentFile {
+    private var number: UInt64
+    private var isWriting = false
+    private var failedAt: Instant?
+    /// Of the writing under way.
+    var bytes = 0
+
+    /// - Parameter number: of the last writing.
+    init(after number: UInt64) { self.number = number }
+
+    var hasFailed: Bool { self.failedAt != nil }
+
+    /// - Parameter isBad: a copy that rotted.
+    /// - Returns: the number of the writing that may begin now.
+    mutating func begin(now: Instant, isBad: (NodeFile) -> Bool) -> UInt64? {
+        guard !self.isWriting else { return nil }
+        if let failedAt, now - failedAt < .seconds(1) { return nil }
+        self.isWriting = true
+        // Two copies are written in turn, by the number's parity. One that failed may have spoiled its copy: the other is
+        // good, and left alone until this one is too. So with one that rotted.
+        self.number += self.hasFailed || isBad(.incidents(self.number)) ? 2 : 1
+        return self.number
+    }
+
+    /// - Returns: whether it was the writing under way.
+    mutating func ended(_ number: UInt64, failedAt: Instant?) -> Bool {
+        guard self.isWriting, number == self.number else { return false }
+        self.isWriting = false
+        self.failedAt = failedAt
+        return true
     }
 }

@@ -17,7 +17,8 @@ extension NodeCore {
         }
         let system = self.table.wake(.system)!
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
-            system.appliedIndex == system.replica.commitIndex, !self.decisions.hasUndecided(system)
+            system.appliedIndex == system.replica.commitIndex, !self.decisions.hasUndecided(system),
+            !self.table.awaitsClocks(of: system)
         else { return }
         if self.table.isVersionAboutToRise { self.decisions.decide(.raise(to: self.table.commonVersion), in: system) }
     }

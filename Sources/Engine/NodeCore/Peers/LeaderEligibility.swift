@@ -43,14 +43,13 @@ extension Group {
 
 /// Moves leadership away from a node that is impeded, and around a broken link.
 package final class LeaderEligibility: CorePart {
-    private let book: IncidentBook
     private let proof: DiskProof
     private let disks: DiskWatch
     private var detour = Detour()
     private(set) var clockCheck = ClockCheck()
 
-    init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, disks: DiskWatch) {
-        (self.book, self.proof, self.disks) = (book, proof, disks)
+    init(_ table: GroupTable, proof: DiskProof, disks: DiskWatch) {
+        (self.proof, self.disks) = (proof, disks)
         super.init(table)
     }
 
@@ -100,15 +99,7 @@ extension LeaderEligibility {
         let others = self.roster.peers.lazy.filter { voters.contains($0.member) }.map { $0.clock.reading(at: self.now) }
             .filter { $0 > 0 }.map { Int64(bitPattern: $0 &- self.wall.nanoseconds) }
         let hasChanged = self.clockCheck.judge(others: Array(others), majority: majority, now: self.now)
-        if hasChanged {
-            self.effects.events.append(.clock(ahead: self.clockCheck.ahead))
-            if let ahead = self.clockCheck.ahead, self.table.agreedVersion >= Feature.clockIncidents.version {
-                let led = self.table.groups.filter(\.leadsItsSpace).map { ($0.id, $0.replica.term) }
-                let began = Instant(nanoseconds: self.now.nanoseconds - min(ClockCheck.patience, self.now.nanoseconds))
-                let wall = WallTime(nanoseconds: self.wall.nanoseconds &- UInt64(bitPattern: ahead))
-                self.book.clockAccount.failed(.clock, lastGood: began, led: led, now: self.now, wall: wall)
-            }
-        }
+        if hasChanged { self.effects.events.append(.clock(ahead: self.clockCheck.ahead)) }
     }
 }
 

@@ -88,15 +88,38 @@ package final class OutageWatch: CorePart {
             else {
                 return true
             }
-            let hasLeader = self.roster.peers.first { $0.member.node == entrance.servedBy?.leader }.map {
-                !$0.isUnreachable
-            }
-            return entrance.isOutOfReach || !self.proof.identity.isProven
-                || self.isolation.since != nil && !self.table.canDecide(entrance)
-                || !(hasLeader ?? (entrance.servedBy != nil)) || self.disks.lacksCopies(entrance)
-                || self.disks.lacksDisks(entrance)
-                || !(entrance.copy?.hasState ?? true) || entrance.copy.map(self.disks.awaitsCopy) == true
+            return !self.proof.identity.isProven || entrance.copy?.hasState == false
+                || self.nodesLacking(at: entrance) != nil
         }
+    }
+
+    /// Nil if the space is in service, as far as this node can tell. Empty if it lacks only a leader. The verdict and the
+    /// ledger both go by this.
+    func nodesLacking(at entrance: Entrance) -> [NodeID]? {
+        let (leader, copy) = (entrance.servedBy?.leader, entrance.copy)
+        func voters(of id: GroupID) -> [MemberID] { self.table.members(of: id).voters }
+        func absent(from id: GroupID) -> [NodeID] { voters(of: id).filter { !self.roster.reaches($0) }.map(\.node) }
+        let isAnyAway = self.roster.peers.indices.contains { self.roster.peers[$0].isUnreachable }
+        if entrance.isOutOfReach || self.isolation.since != nil && !self.table.canDecide(entrance) {
+            return absent(from: .system)
+        }
+        if self.disks.lacksDisks(entrance) { return voters(of: entrance.id).map(\.node) }
+        if self.disks.lacksCopies(entrance)
+            || (isAnyAway || leader == nil) && copy.map(self.disks.awaitsCopy) == true
+        {
+            return absent(from: entrance.id)
+                + voters(of: entrance.id).map(\.node).filter { self.disks.diskLevel(of: $0).isFailing }
+        }
+        guard let leader else { return [] }
+        if let command = copy?.halt?.command, let subject = self.catalog.crashes[command],
+            subject.testimony(of: leader) != nil
+        {
+            return subject.halted.map(\.node)
+        }
+        if let copy, copy.isLeader { return copy.replica.hasCommittedInTerm ? nil : [] }
+        let isLost = self.roster.place(ofPeer: leader).map { self.roster.peers[$0].isUnreachable } == true
+        return isLost || copy?.suspected.contains { $0.node == leader && $0.term == entrance.servedBy?.term } == true
+            ? [leader] : nil
     }
 
     func checkInvariants() throws(BrokenInvariant) {

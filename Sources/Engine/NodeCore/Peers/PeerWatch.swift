@@ -5,21 +5,20 @@ package import Replication
 package final class PeerWatch: CorePart {
     private static let patienceForStrangers = Nanoseconds.seconds(1)
 
-    private let book: IncidentBook
     private let decisions: Decisions
     private let proof: DiskProof
     private let disks: DiskWatch
     private let bulk: BulkTraffic
-    private let reporter: IncidentReporter
+    private let health: HealthSurvey
     private(set) var detector: FailureDetector
     private var answersJudgedAt: Instant
 
     init(
-        _ table: GroupTable, book: IncidentBook, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
-        bulk: BulkTraffic, reporter: IncidentReporter, detector: FailureDetector
+        _ table: GroupTable, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
+        bulk: BulkTraffic, health: HealthSurvey, detector: FailureDetector
     ) {
-        (self.book, self.decisions, self.proof, self.disks) = (book, decisions, proof, disks)
-        (self.bulk, self.reporter) = (bulk, reporter)
+        (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
+        (self.bulk, self.health) = (bulk, health)
         self.detector = detector
         self.answersJudgedAt = table.now
         super.init(table)
@@ -160,7 +159,7 @@ package final class PeerWatch: CorePart {
     private func suspect(_ node: NodeID, run: Run, _ cause: SuspicionCause) {
         self.effects.events.append(.suspected(node, cause))
         for group in self.table.wakeAll() { self.suspect(node, run: run, in: group) }
-        self.book.noteSuspicion(of: node, run: run, cause)
+        self.health.noteSuspicion(of: node, run: run, cause)
         self.roster.tellSuspicion(of: node, run: run, isLost: true)
         self.decisions.requestReview()
     }
@@ -280,7 +279,6 @@ extension PeerWatch {
         guard isMute != self.roster.peers[at].isMute || isDeaf != self.roster.peers[at].isDeaf else { return }
         self.roster.peers[at].isMute = isMute
         self.roster.peers[at].isDeaf = isDeaf
-        self.reporter.noteMissingAnswers(of: at)
         let node = self.roster.peers[at].member.node
         for group in self.table.wakeAll() {
             group.replica.doubt(node, isMute: isMute, isDeaf: isDeaf, now: self.now, into: &group.effects)

@@ -8,7 +8,6 @@ final class Guest: Entrance {
     var placement: SpacePlacement
     /// The latest term that anybody has said it leads, and who did.
     var term: Term = 0
-    var lastHost: NodeID?
     /// The same while it is visited, or is about to be.
     var host: NodeID?
     /// With `host`. Requests go there (`servedBy`) once its first report has come.

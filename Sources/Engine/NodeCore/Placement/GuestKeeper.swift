@@ -13,7 +13,6 @@ package final class GuestKeeper: CorePart {
     private static let pauseBetweenQuestions = Nanoseconds.milliseconds(100)
 
     private let journal: JournalBatcher
-    private let book: IncidentBook
     private let proof: DiskProof
     private let disks: DiskWatch
     private let desk: ClientDesk
@@ -25,10 +24,10 @@ package final class GuestKeeper: CorePart {
     private var sqlSessions: [GroupID: Int] = [:]
 
     init(
-        _ table: GroupTable, journal: JournalBatcher, book: IncidentBook, proof: DiskProof, disks: DiskWatch,
+        _ table: GroupTable, journal: JournalBatcher, proof: DiskProof, disks: DiskWatch,
         desk: ClientDesk, tails: TailKeeper, checkpoints: CheckpointWriter, reception: Reception
     ) {
-        (self.journal, self.book, self.proof, self.disks) = (journal, book, proof, disks)
+        (self.journal, self.proof, self.disks) = (journal, proof, disks)
         (self.desk, self.tails, self.checkpoints, self.reception) = (desk, tails, checkpoints, reception)
         super.init(table)
     }
@@ -58,6 +57,7 @@ package final class GuestKeeper: CorePart {
             self.keepVisiting(guest)
         }
         guest.unservedSince = guest.servedBy == nil ? guest.unservedSince ?? self.now : nil
+        if self.desk.service.isWatching(guest) { self.desk.measure(at: guest) }
         self.desk.giveTurns(in: guest)
         if guest.paged != nil { self.desk.refuseReads(ofPagesAt: guest) }
         if guest.servedBy != nil {
@@ -160,9 +160,7 @@ package final class GuestKeeper: CorePart {
             }
             self.endVisit(of: guest)
             guest.host = member.node
-            guest.lastHost = member.node
             guest.term = term
-            self.book.noteLeader(member.node, of: id, term: term, hasCommitted: true)
         case .visit(let number, let term, let run, let next, let heard):
             self.reception.beginVisit(
                 number, in: term, from: Bookmark(node: member.node, run: run, next: next, heard: heard), to: id)

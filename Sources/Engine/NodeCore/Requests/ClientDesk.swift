@@ -10,12 +10,13 @@ import Replication
 package final class ClientDesk: CorePart {
     private let book: IncidentBook
     private let proof: DiskProof
+    package let service: ServiceWatch
     var admission: AdmissionQueue
     private(set) var clients = ClientRequests()
     private var waits = Waits()
 
-    init(_ table: GroupTable, book: IncidentBook, proof: DiskProof) {
-        (self.book, self.proof) = (book, proof)
+    init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, service: ServiceWatch) {
+        (self.book, self.proof, self.service) = (book, proof, service)
         self.admission = AdmissionQueue(maxBytes: table.configuration.maxQueuedBytes)
         super.init(table)
     }
@@ -100,13 +101,20 @@ package final class ClientDesk: CorePart {
 
     /// It waited for too long, and has not left this node.
     private func refuseFirstHeld(of client: ClientID) {
-        guard self.clients.firstHeld(of: client) != nil else { return }
+        guard let first = self.clients.firstHeld(of: client) else { return }
+        self.service.failed(client, in: first.group)
         _ = self.clients.removeFirstHeld(of: client)
         self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, .notWritten)
     }
 
     /// Hands over what became of a request that the state machine did not answer.
     func deliver(_ outcome: Reply.Outcome, to client: ClientID, of kind: RequestKind?) {
+        // A guest refuses every read of pages, which sends the session on to a copy.
+        if kind != .wait, let group = self.clients[client]?.group,
+            kind == .write || self.table.guests[group]?.paged == nil
+        {
+            self.service.failed(client, in: group)
+        }
         self.deliver(UnsafeRawBufferPointer(start: nil, count: 0), to: client, of: kind, index: 0, outcome: outcome)
     }
 
@@ -120,6 +128,8 @@ package final class ClientDesk: CorePart {
         let pause = self.roster.presence.tick(
             now: self.now, peers: self.roster.peers, isProven: self.proof.identity.isProven)
         guard let late = pause else { return }
+        self.book.clock.woke(at: self.now)
+        if self.book.hasServed { self.book.notice(self.book.own(.stalled, window: late)) }
         for group in self.table.groups as [Entrance] + self.table.guests {
             group.origin.postpone(by: late)
             for at in group.reads.batches.indices {
@@ -132,7 +142,7 @@ package final class ClientDesk: CorePart {
 
     /// Answers what has been held for too long.
     func expireRequests(of group: Entrance) {
-        self.noteWaiting(at: group)
+        self.measure(at: group)
         var given: [(ClientID, Bool, reads: Int)] = []
         // Where no leader was within reach for long, there is nothing to wait for.
         let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
@@ -198,18 +208,13 @@ package final class ClientDesk: CorePart {
         self.waits.removeAll(in: group.id)
     }
 
-    /// Measures D. Called before requests are answered or given up, so that no request needs a timer of its own.
-    func noteWaiting(at entrance: Entrance) {
-        guard self.book.hasOpenIncidents, entrance.id != .system else { return }
-        let read = entrance.reads.batches.first { $0.guest == nil }?.created
-        let queued = self.admission.first(in: AdmissionQueue.Lane(group: entrance.id, kind: .write)).map {
-            Instant(nanoseconds: $0.deadline.nanoseconds - self.configuration.requestTimeout)
-        }
-        let since = min(entrance.origin.waitingSince ?? self.now, read ?? self.now, queued ?? self.now)
-        guard since < self.now else { return }
-        let isAppointed =
-            entrance.copy?.replica.strategy.isAppointed ?? (self.catalog.records.ofAppointed(entrance.id) != nil)
-        self.book.noteDelay(Impact.Waiting(group: entrance.id, since: since, dependsOnAll: isAppointed))
+    func measure(at entrance: Entrance) {
+        let queued =
+            self.admission.isEmpty
+            ? nil : self.admission.first(in: AdmissionQueue.Lane(group: entrance.id, kind: .write))
+        self.service.look(
+            at: entrance,
+            queued: queued.map { Instant(nanoseconds: $0.deadline.nanoseconds - self.configuration.requestTimeout) })
     }
 
     /// An answer would tell the reader that the pages which it has are current.

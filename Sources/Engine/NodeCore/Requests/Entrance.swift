@@ -42,6 +42,11 @@ class Entrance {
 
     /// (leader, term) that the stream's blocks were last sent to.
     final var servedBy: (leader: NodeID, term: Term)?
+    /// For `ServiceWatch`: who served last, whether each turn is to look, and when a long command has run.
+    final var lastServed: (leader: NodeID, term: Term)?
+    final var isWatched = false
+    final var worksSince: Instant?
+    final var workedAt = Instant(nanoseconds: 0)
     /// Since when no leader has been known that could be reached.
     final var unservedSince: Instant?
     /// This node turns the space's clients away (`OutageWatch`).
@@ -76,6 +81,7 @@ class Entrance {
         swap(&self.largeWrites, &other.largeWrites)
         swap(&self.awaitsStreamEnd, &other.awaitsStreamEnd)
         self.reads.takeOwn(of: &other.reads)
+        self.lastServed = other.lastServed
         self.isDue = true
     }
 

@@ -19,7 +19,10 @@ extension NodeCore {
             try self.check(kind, command, in: group)
             if !self.desk.admission.isEmpty, mayWait, self.desk.admission.first(in: lane) != nil { throw .busy }
         } catch {
-            guard mayWait, error.isLackOfRoom, self.desk.admission.hasRoom(for: command.count) else { throw error }
+            guard mayWait, error.isLackOfRoom, self.desk.admission.hasRoom(for: command.count) else {
+                if self.isLackOfService(error, in: group) { self.desk.service.failed(client, in: id) }
+                throw error
+            }
             let deadline = self.now + self.configuration.requestTimeout
             self.desk.admission.append(.init(client: client, lane: lane, command: Array(command), deadline: deadline))
             return .queued
@@ -57,9 +60,22 @@ extension NodeCore {
             self.effects.wantsTurn = true
         } catch {
             if error.isLackOfRoom, !isOverdue, !self.turn.isStopping { return false }
+            if let group = self.table.entrance(request.lane.group), isOverdue || self.isLackOfService(error, in: group)
+            {
+                self.desk.service.failed(request.client, in: group.id)
+            }
             self.desk.reply(nothing, to: request.client, .refused(error))
         }
         return true
+    }
+
+    /// Not so a limit that the operator has set, or a window that is full for a moment.
+    private func isLackOfService(_ refusal: Refusal, in group: Entrance) -> Bool {
+        switch refusal {
+        case .logFull, .tooFewCopies, .diverged: true
+        case .disksFull: group.diskQuota == nil || self.disks.lacksDisks(group)
+        case .malformed, .tooLarge, .outOfMemory, .busy, .unknownGroup: false
+        }
     }
 
     private func check(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, in group: Entrance) throws(Refusal) {

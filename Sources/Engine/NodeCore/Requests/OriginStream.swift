@@ -77,8 +77,11 @@ struct OriginStream {
         guard sequence == self.firstUnapplied, let client = self.waiting.first else { return 0 }
         return client != 0 ? client : self.blocks.first?.formerClients[sequence] ?? 0
     }
-    /// When the oldest command arrived whose client has no answer yet.
-    var waitingSince: Instant? { self.blocks.first { !$0.answeredUnknown }?.created }
+    /// When the oldest command arrived that such a client waits for.
+    func waitingSince(_ isAsked: (ClientID) -> Bool) -> Instant? {
+        guard let at = self.waiting.firstIndex(where: isAsked) else { return nil }
+        return self.blocks.first { $0.firstSequence + UInt64($0.count) > self.firstUnapplied + UInt64(at) }?.created
+    }
     var hasAttachedReads: Bool { !self.reads.isEmpty }
     var nextSequence: UInt64 { self.firstUnapplied + UInt64(self.waiting.count) }
 

@@ -51,7 +51,7 @@ package final class DiskWatch: CorePart {
         for group in self.table.wakeAll() { group.replica.fit(self.disk.fitness, now: self.now, into: &group.effects) }
         if let fault = self.disk.fault, before.fault != fault {
             self.effects.events.append(.diskFailed(fault))
-            self.noteOwnDisk(fault)
+            for symptom in self.symptoms { self.book.notice(symptom) }
         } else if self.disk.isWell {
             self.effects.events.append(.diskRecovered)
         }
@@ -95,11 +95,6 @@ package final class DiskWatch: CorePart {
         guard self.slowDisk.isSlow != wasSlow else { return }
         for group in self.table.wakeAll() { group.replica.isSlow = !wasSlow }
         self.effects.events.append(.diskSlow(!wasSlow))
-        if !wasSlow, self.table.hasAgreed(on: .slowDisks) {
-            self.book.damaged(
-                .diskSlow, window: self.slowDisk.window,
-                led: self.book.groups(ledBy: self.configuration.me.node))
-        }
     }
 
     /// Another node would do better.
@@ -222,22 +217,21 @@ package final class DiskWatch: CorePart {
     /// The shell checks once a second. The journal may not notice for long, because its segments are preallocated.
     package func checkedFreeSpace(isExhausted: Bool) {
         self.lacksFreeSpace = isExhausted
-        guard isExhausted else { return self.hadFreeSpaceAt = self.now }
-        guard self.table.isCatalogCurrent else { return }
-        self.book.diskAccount.failed(.diskFull, lastGood: self.hadFreeSpaceAt, led: [], now: self.now, wall: self.wall)
+        if !isExhausted { self.hadFreeSpaceAt = self.now }
     }
 
-    private func noteOwnDisk(_ fault: DiskHealth.Fault) {
-        // Peers record a stuck disk as silence, and older ones would list both.
-        guard fault != .stuck || self.roster.peers.isEmpty || self.book.diskAccount.isDetailed else { return }
-        let led =
-            self.table.groups.filter(\.leadsItsSpace).map { (group: $0.id, term: $0.replica.term) }
-            + self.book.supervisedGroups(ledBy: self.configuration.me.node)
-        self.book.diskAccount.failed(
-            fault.cause,
-            lastGood: fault == .stuck ? self.journal.completedAt : max(self.journal.completedAt, self.hadFreeSpaceAt),
-            led: self.roster.peers.isEmpty ? [] : led, now: self.now,
-            wall: self.wall)
+    /// What is wrong with this node's disk.
+    var symptoms: [Symptom] {
+        var wrong: [Symptom] = []
+        if let fault = self.disk.fault {
+            let lastGood =
+                fault == .stuck ? self.journal.completedAt : max(self.journal.completedAt, self.hadFreeSpaceAt)
+            wrong.append(
+                self.book.own(fault.cause, window: min(self.now - lastGood, fault == .stuck ? self.ownSyncAge : .max)))
+        }
+        if self.lacksFreeSpace { wrong.append(self.book.own(.diskFull, window: self.now - self.hadFreeSpaceAt)) }
+        if self.slowDisk.isSlow { wrong.append(self.book.own(.diskSlow, window: self.slowDisk.window)) }
+        return wrong
     }
 
     func announce(_ obstacle: WriteObstacle, of group: Group) {

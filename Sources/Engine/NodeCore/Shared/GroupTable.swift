@@ -139,6 +139,8 @@ package final class GroupTable {
 
     package func space(of group: GroupID) -> Space? { self.catalog.spaces[group] }
 
+    package func isBucket(_ group: GroupID) -> Bool { self.groups[group]?.isBucket == true }
+
     /// Its shards, or the space alone.
     package func parts(of space: Space) -> [Space] { self.catalog.spaces.parts(of: space) }
 
@@ -211,12 +213,6 @@ package final class GroupTable {
         let system = self.wake(.system)!
         if let told = self.roster.toldMembers, told.index > system.replica.membershipIndex { return told.membership }
         return system.replica.membership
-    }
-
-    /// Other nodes that the system group has, whether they are there or not. One that was added and never came does not count.
-    var countedPeers: Int {
-        let membership = self.wake(.system)!.replica.membership
-        return self.roster.peers.count { membership.names($0.member.node) }
     }
 
     package func status(of space: Space) -> SpaceStatus {
@@ -320,7 +316,7 @@ package final class GroupTable {
 
     /// What a majority's clocks have reached; 0 where too few are known. Of two that differ the earlier counts, where the third is
     /// away: else each would set the time to its own.
-    private func wallReached(by membership: Membership) -> UInt64 {
+    func wallReached(by membership: Membership) -> UInt64 {
         Quorum.committed(membership) { member in
             member.node == self.configuration.me.node
                 ? self.wall.nanoseconds

@@ -15,6 +15,7 @@ struct Presence {
     /// The end of the last freeze that lasted `absence`.
     private var wokeAt: Instant?
     private var hasLostTouch = false
+    private var stall: ClosedRange<Instant>?
 
     init(now: Instant) { (self.awakeSince, self.tickedAt, self.connectedAt) = (now, now, now) }
 
@@ -26,12 +27,14 @@ struct Presence {
         if peers.contains(where: \.isConnected) { self.connectedAt = now }
         if isProven, self.wasAway(now: now) || peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
         guard pause > Self.longestTurn else { return nil }
-        self.awakeSince = now
+        (self.awakeSince, self.stall) = (now, Instant(nanoseconds: now.nanoseconds - pause)...now)
         return pause
     }
 
     /// The process was frozen, and has not ticked since.
     func isPaused(now: Instant) -> Bool { now - self.tickedAt > Self.longestTurn }
+
+    func lastStall(now: Instant) -> ClosedRange<Instant>? { self.isPaused(now: now) ? self.tickedAt...now : self.stall }
 
     func wasAway(now: Instant) -> Bool {
         now - self.connectedAt >= Self.absence || now - self.tickedAt >= Self.absence

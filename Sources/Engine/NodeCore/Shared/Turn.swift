@@ -10,6 +10,7 @@ package final class Turn {
     var random: Random
     private(set) var lastReadTicket: UInt64 = 0
     package private(set) var isStopping = false
+    private(set) var stopBegan = Instant(nanoseconds: 0)
     let startedAt: Instant
 
     init(_ configuration: NodeConfiguration, now: Instant) {
@@ -39,5 +40,5 @@ package final class Turn {
 
     func countTick() { self.ticks &+= 1 }
 
-    func beginStop() { self.isStopping = true }
+    func beginStop() { (self.isStopping, self.stopBegan) = (true, self.now) }
 }

@@ -38,6 +38,15 @@ package struct KeptTail: Sendable {
     /// No client wrote any of it.
     var isEmpty: Bool { self.stretches.isEmpty }
 
+    /// Whether no node has more to say about its writes.
+    func isCounted(by ledger: TailLedger, _ hasEnded: (NodeID, Run) -> Bool) -> Bool {
+        ledger.item(with: self.name, of: nil)?.isSkippedCommand == true
+            || self.stretches.allSatisfy {
+                ledger.end(of: $0.stream, from: $0.node, into: self.group) != nil
+                    || hasEnded($0.node, OriginStream.nodeRun($0.stream))
+            }
+    }
+
     /// Counts the lost writes that no other node counts: those of a run that ended without saying what it had answered, and the
     /// answered ones of a node that could not tell which of them were lost.
     func file(of node: NodeID, by ledger: TailLedger, _ hasEnded: (NodeID, Run) -> Bool) -> TailLedger.File {

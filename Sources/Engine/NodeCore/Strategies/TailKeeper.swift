@@ -93,7 +93,7 @@ package final class TailKeeper: CorePart {
         if words.isEmpty {
             for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
                 guard let group = self.table.wake(id), !group.replica.isParting, group.replica.leader != nil,
-                    group.replica.isOfLeader(through: group.replica.lastIndex)
+                    group.replica.isOfLeader(through: group.replica.lastIndex), self.hasCounted(id)
                 else { continue }
                 words.append(.settled(id, me))
             }
@@ -102,6 +102,14 @@ package final class TailKeeper: CorePart {
             self.table.tellCatalog(.tail(word))
             self.effects.wantsTurn = true
         }
+    }
+
+    /// The ledger calls a loss exact once its former primary has settled, so every node whose clients had a part in it must
+    /// have been heard before.
+    private func hasCounted(_ group: GroupID) -> Bool {
+        guard self.catalog.takesFacts else { return true }
+        return self.differencesFromLedger.isEmpty
+            && self.reports.kept.allSatisfy { $0.group != group || $0.isCounted(by: self.catalog.tails, self.hasEnded) }
     }
 
     /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write

@@ -4,6 +4,7 @@ import Chunks
 import Files
 import NIOCore
 import NIOHTTP1
+import Platform
 import Synchronization
 
 /// Who signs with it may do this.
@@ -77,9 +78,12 @@ final class AccessKeys: Sendable {
             return known.key
         }
         for bucket in bucket.map({ [$0] }) ?? buckets {
-            guard
-                case .settings(let settings)? = try await bucket.unlessDeleted(
-                    .settings(prefix: AccessKey.setting(id)), through: node),
+            var reply: FilesReply?
+            // So that the core knows it for a client's request.
+            try await RequestWatch(in: bucket.name, user: nil).runInTask("KEY", Array(id.utf8)) {
+                reply = try await bucket.unlessDeleted(.settings(prefix: AccessKey.setting(id)), through: node)
+            }
+            guard case .settings(let settings)? = reply,
                 let setting = settings.first(where: { $0.name == AccessKey.setting(id) }),
                 let key = AccessKey(setting: setting.value, bucket: bucket.name)
             else { continue }

@@ -69,11 +69,11 @@ final class Exchange {
 
     private func carryOut() async throws {
         var buckets = try await self.server.buckets.known()
-        self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
+        self.request.locate(under: self.server.domain) { buckets.named($0) != nil }
         var found = try await self.bucket(self.request.bucket, of: buckets)
         if found == nil {
             buckets = try await self.server.buckets.current()
-            self.request.locate(under: self.server.domain) { name in buckets.contains { $0.name == name } }
+            self.request.locate(under: self.server.domain) { buckets.named($0) != nil }
             found = try await self.bucket(self.request.bucket, of: buckets)
         }
         let bucket = found
@@ -214,9 +214,9 @@ final class Exchange {
 
     /// No space of files has a "_" in its name, so `photos_monday` is the snapshot `monday` of `photos`.
     func bucket(_ name: String, of buckets: [Bucket]) async throws -> Bucket? {
-        if let bucket = buckets.first(where: { $0.name.hasSameBytes(as: name) }) { return bucket }
+        if let bucket = buckets.named(name) { return bucket }
         guard let (space, label) = name.cut(at: "_"), !label.isEmpty,
-            var bucket = buckets.first(where: { $0.name.hasSameBytes(as: space) }),
+            var bucket = buckets.named(space),
             case .snapshots(let snapshots) = try await self.node.ask(.snapshots(label: label), in: bucket.group),
             let snapshot = snapshots.first
         else { return nil }
@@ -260,6 +260,13 @@ final class Exchange {
                     ? "This node does not serve: \(Outage.fenceReason)."
                     : "This node is cut off from the other nodes: use another one."
             ))
+    }
+
+    /// Without asking which buckets there are.
+    var bucketAsked: String {
+        var request = self.request
+        request.locate(under: self.server.domain) { _ in false }
+        return request.bucket
     }
 
     private func refuse(_ error: S3Error) async throws {

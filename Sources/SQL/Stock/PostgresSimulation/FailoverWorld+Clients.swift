@@ -25,6 +25,7 @@ extension FailoverWorld {
         }
         self.copies[node].queue = queue
         while let reply = self.copies[node].replies.first, reply.ticket <= queue.released {
+            self.ledger.heard(reply.seen, in: term)
             try self.deliver(self.copies[node].replies.removeFirst())
         }
         try self.archive(from: node)

@@ -119,7 +119,7 @@ extension FailoverWorld {
         self.stopServer(node)
         let lost = Int(self.random.below(self.pick([5, 50, 500]))) + 1
         self.copies[node].wal = Array(wal.prefix(max(1, wal.count - lost)))
-        self.copies[node].hasLostTail = true
+        (self.copies[node].hasLostTail, self.hasDamagedWAL) = (true, true)
     }
 
     private mutating func expectReportOfLoss() throws(Violation) {

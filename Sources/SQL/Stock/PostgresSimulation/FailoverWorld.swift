@@ -48,6 +48,8 @@ package struct FailoverWorld {
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
     var lastID = 0
+    var ledger = ModelLedger()
+    var hasDamagedWAL = false
     var hasOpenSavepoints = false
     /// More faults than the model covers: acknowledged commits may go, but not unreported.
     var loss: (isExcused: Bool, hasHappened: Bool) = (false, false)
@@ -86,6 +88,8 @@ package struct FailoverWorld {
         try self.settle()
         try self.runSicknesses()
         if self.hasUpgrades { try self.runUpgrades() }
+        var ledger = self.ledger
+        if let flaw = ledger.checkEnd(self) { throw Violation(description: flaw) }
     }
 
     /// Until the space serves, and all its copies count.
@@ -108,6 +112,9 @@ package struct FailoverWorld {
     }
 
     mutating func step() throws(Violation) {
+        var ledger = self.ledger
+        if let flaw = ledger.follow(self) { throw Violation(description: flaw) }
+        self.ledger = ledger
         self.now = self.now + .milliseconds(5)
         let node = Int(self.random.below(UInt64(self.copies.count)))
         guard self.copies[node].isUp else { return }

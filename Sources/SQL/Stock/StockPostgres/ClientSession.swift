@@ -1,6 +1,8 @@
 import Accounts
+import Catalog
 import Glibc
 import Locking
+import NIOCore
 import Node
 import Platform
 import PostgresAccess
@@ -81,14 +83,23 @@ struct ClientSession {
             }
             guard let record else { continue }
             if let backend = try? self.primary(record, { keepWaiting() && self.space.isIn(record.term) }) {
-                self.space.node.onCoreLoop { [group = self.space.group] in
-                    $0.host.noteWaiting(for: group, .now - arrival)
-                }
+                self.measure(since: arrival, hasFailed: false)
                 return backend
             }
             usleep(25_000)
         }
+        self.measure(since: arrival, hasFailed: true)
         return nil
+    }
+
+    /// The meter counts it as far as it has met an outage. A session can break just before the node knows of that.
+    private func measure(since arrival: Instant, hasFailed: Bool) {
+        let end = Instant.now
+        guard !self.isStream, hasFailed || end - arrival >= ServiceMeter.slightWait else { return }
+        self.space.node.context.loop.scheduleTask(in: .milliseconds(hasFailed ? 300 : 0)) {
+            [node = self.space.node, group = self.space.group] in
+            node.onCoreLoop { $0.host.noteRequest(to: group, since: arrival, until: end, hasFailed: hasFailed) }
+        }
     }
 
     /// Applications use the node's password under any other name, and stay the common owner.
@@ -163,7 +174,7 @@ struct ClientSession {
     /// Returns the last message for the client.
     func converse(_ wire: Wire, with backend: Backend) -> PostgresMessage? {
         var conversation = Conversation()
-        var arrival = monotonicNow()
+        var arrival = Instant.now
         // A stream is one endless request.
         let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
         let source = RequestSource(.postgres, space: self.space.name)
@@ -176,17 +187,21 @@ struct ClientSession {
         var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
         relay.onRequest = { bytes in
             try presence.clientSent(bytes)
-            if conversation.isIdle { arrival = monotonicNow() }
+            if conversation.isIdle { arrival = .now }
             try conversation.clientSent(bytes)
         }
         relay.onReply = { bytes in
             let wasIdle = conversation.isIdle
             try conversation.serverSent(bytes)
             guard conversation.isIdle, !wasIdle else { return }
-            monitor?.record(source, since: arrival, hasFailed: conversation.hasFailed)
+            monitor?.record(source, since: arrival.nanoseconds, hasFailed: conversation.hasFailed)
+            if !backend.isStandby { self.measure(since: arrival, hasFailed: false) }
         }
         if let gate = backend.gate { gate.run(relay) } else { relay.run() }
-        if !conversation.isIdle { monitor?.record(source, since: arrival, hasFailed: true) }
+        if !conversation.isIdle {
+            monitor?.record(source, since: arrival.nanoseconds, hasFailed: true)
+            self.measure(since: arrival, hasFailed: true)
+        }
         return conversation.farewell(
             because: self.reasonForEnd(wire, backend), mayCommit: !backend.isStandby && !self.isStream)
     }

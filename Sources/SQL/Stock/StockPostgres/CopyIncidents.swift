@@ -26,7 +26,7 @@ final class CopyIncidents {
     func open(_ fault: Fault, of group: GroupID, window: Nanoseconds = 0, note: String? = nil) {
         guard !self.host.directory.isDropped(group) else { return }
         if self.faults[group, default: []].insert(fault).inserted {
-            self.host.copyFailed(fault.cause, of: group, window: window)
+            self.host.copyFailed(fault.cause, window: window)
         }
         if let note { self.host.noteOnCopy(fault.cause, action: note) }
     }
@@ -57,15 +57,9 @@ final class CopyIncidents {
         }
     }
 
-    /// A new primary counts as the repair of a full disk, which the ledger has to hear of again if it stays full.
-    func primaryChanged(in group: GroupID) {
-        guard self.faults[group]?.contains(.scarcity) == true else { return }
-        self.host.copyFailed(Fault.scarcity.cause, of: group, window: 0)
-    }
-
     /// Nothing can repair it, so the incident ends at once.
     func recordLoss(in group: GroupID, _ description: String) {
-        self.host.copyFailed(.rolledBack, of: group, window: 0)
+        self.host.copyFailed(.rolledBack, window: 0)
         self.host.noteOnCopy(.rolledBack, action: description)
         self.host.copyRepaired(.rolledBack)
     }

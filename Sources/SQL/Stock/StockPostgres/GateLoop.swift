@@ -1,3 +1,4 @@
+import Catalog
 import Locking
 import Node
 import PostgresFailover
@@ -183,6 +184,7 @@ final class GateLoop: @unchecked Sendable {
         for (socket, relay) in self.relays where socket == relay.relay.client.socket {
             if !relay.isEnded, !relay.relay.isWanted() { self.end(relay) }
         }
+        self.measureWaits()
         guard let awaited = self.queue.allAwaited else { return }
         let oldest = (self.holding.compactMap(\.heldSince) + self.holds.map(\.since)).min() ?? self.now
         if self.now - oldest >= Self.lookInterval.busy { self.gate.readBacklog(for: awaited) }
@@ -191,6 +193,17 @@ final class GateLoop: @unchecked Sendable {
         }
         for relay in self.holding where relay.heldSince.map(isInVain) == true { self.end(relay) }
         self.answerHolds(.failure(CommitGate.stalled)) { isInVain(since: $0.since) }
+    }
+
+    /// A statement may be slow by itself. It waits for the service only while its reply is held, or the probe is stuck too.
+    private func measureWaits() {
+        var since = self.holding.compactMap(\.heldSince)
+        if let probe = self.space.shared.quietly({ $0.probe }), self.now - probe.began >= ServiceInterruption.threshold
+        {
+            since += self.relays.values.compactMap(\.askedAt).map { max($0, probe.lastSuccess) }
+        }
+        guard let oldest = since.min(), self.now - oldest >= ServiceMeter.slightWait else { return }
+        self.space.node.onCoreLoop { [group = self.space.group] in $0.host.noteWaiting(for: group, since: oldest) }
     }
 
     private func closeGate() {

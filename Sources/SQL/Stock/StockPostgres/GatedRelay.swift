@@ -30,6 +30,8 @@ final class GatedRelay: @unchecked Sendable {
     private var replies: [UInt8] = []
     private var held: [Chunk] = []
     private var heldBytes = 0
+    /// Since when the server has sent nothing in answer to a request.
+    private(set) var askedAt: Instant?
     /// `requests` waits for the connection's own thread.
     private var awaitsAccounts = false
     /// A server that has closed its socket may have sent an error before, which the client is still to get.
@@ -70,7 +72,10 @@ final class GatedRelay: @unchecked Sendable {
         if client.hasUnsent { try client.flush() }
         if server.hasUnsent, self.serverReads, (try? server.flush()) == nil { self.serverReads = false }
         if self.takesReplies, ready == server.socket || server.hasUnread { try self.takeReplies(&queue, now: now) }
-        if self.takesRequests, ready == client.socket || client.hasUnread { try self.takeRequests() }
+        if self.takesRequests, ready == client.socket || client.hasUnread {
+            try self.takeRequests()
+            if self.isSession, !self.requests.isEmpty { self.askedAt = self.askedAt ?? now }
+        }
     }
 
     func resume() throws {
@@ -143,6 +148,7 @@ final class GatedRelay: @unchecked Sendable {
             self.serverWrites = false
             return
         }
+        self.askedAt = nil
         try self.filter?.serverSent(&self.replies)
         guard !self.replies.isEmpty else { return }
         // Bytes that need not wait still stay behind those that do.

@@ -21,12 +21,14 @@ final class HealthProbe {
     /// It stays open, so that a primary without free connections can still be tested.
     private var writer: (run: Int, session: AdminSession)?
     private var flushed: LSN?
+    private var succeededAt = Instant.now
 
     init(_ space: PostgresSpace) { self.space = space }
 
     func run() {
         while !self.space.isEnded {
             let subject = self.space.shared.quietly { $0.probed }
+            self.space.shared.quietly { $0.probe = $0.probe ?? (.now, self.succeededAt) }
             do {
                 do { try self.probe(subject) } catch let failure as Failure where failure.isShortage {
                     try self.writeToDisk()
@@ -44,7 +46,10 @@ final class HealthProbe {
 
     private func pause(_ length: Nanoseconds) { self.space.shared.wait(atMost: length) { $0.isEnded ? true : nil } }
 
-    private func succeed() { self.space.shared.quietly { $0.probes += 1 } }
+    private func succeed() {
+        self.succeededAt = .now
+        self.space.shared.quietly { ($0.probes, $0.probe) = ($0.probes + 1, nil) }
+    }
 
     private func probe(_ subject: Subject?) throws {
         guard let subject else { return try self.writeToDisk() }

@@ -43,6 +43,8 @@ final class PostgresSpace: Sendable {
         // For `Triage`.
         var room = Room.ample
         var probes = 0
+        /// The one that is under way.
+        var probe: (began: Instant, lastSuccess: Instant)?
         var isHung = false
         /// As a standby.
         var flushed: LSN = 0

@@ -230,27 +230,14 @@ final class RunningPostgres {
     private func supervise(_ space: PostgresSpace) {
         let shared = space.shared.value
         let (record, available) = (shared.record, shared.view.surroundings.available)
-        var state = SupervisedSpace()
-        state.primary = record.lastService.map { NodeID(UInt32(clamping: $0.primary)) }
-        state.term = Self.term(record.lastService?.term ?? 0)
-        state.isServing = record.isServing(with: available)
-        let recovering = record.isStoppedForUpgrade ? [] : record.holders.filter { !record.isInService($0) }
-        state.recovering = recovering.map { NodeID(UInt32(clamping: $0)) }
-        state.clonedBytes = shared.clonedBytes.map { $0...max($0, record.nodes[record.primary]?.bytes ?? 0) }
-        state.losses = record.losses.map { loss in
-            let folder = CopyDirectory.quarantine(of: loss.ended.term)
-            return WALLoss(
-                term: Self.term(loss.nextTerm), maxBytes: loss.maxBytes, bytes: loss.lostBytes,
-                commits: loss.surplus.map { UInt64(clamping: $0.commits) },
-                node: NodeID(UInt32(clamping: loss.surplus?.node ?? loss.ended.primary)),
-                path: loss.isUntraceable == true ? nil : "\(space.directory.relativePath)/\(folder)")
+        var state = record.supervised(as: space.group, available: available) {
+            "\(space.directory.relativePath)/\(CopyDirectory.quarantine(of: $0))"
         }
+        state.clonedBytes = shared.clonedBytes.map { $0...max($0, record.nodes[record.primary]?.bytes ?? 0) }
+        if record.isStalled { state.stuckFor = max(state.stuckFor, CommitGate.timeout) }
         guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
         self.host.supervise(space.group, as: state)
-        self.incidents.primaryChanged(in: space.group)
     }
-
-    private static func term(_ number: Int) -> Term { Term.first(ofEra: 1) - 1 + Term(UInt32(clamping: number)) }
 
     // MARK: Stopping
 
@@ -286,15 +273,5 @@ final class RunningPostgres {
         self.spaces = [:]
         self.bells = [:]
         self.stopping = nil
-    }
-}
-
-extension FailoverRecord {
-    var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
-
-    func isServing(with available: [Int]) -> Bool {
-        self.phase == .serving && available.contains(self.primary) && !self.isStalled && !self.isStoppedForUpgrade
-            && !self.condition(of: self.primary).isHung
-            && self.quorum.members.count(where: available.contains) >= self.quorum.size
     }
 }

@@ -4,12 +4,12 @@
 const silenceLimit = 3000;
 const pages = new Map([["now", nowPage], ["daily", dailyPage], ["spaces", spacesPage], ["incidents", incidentsPage], ["data", dataPage]]);
 const element = (id) => document.getElementById(id);
-let overview, events, watchdog, isLive = false, isAskingDaily = false;
+let overview, events, watchdog, isLive = false, isAsking = false;
 
 function render() {
   if (!overview) return;
   const [asked, id] = location.hash.slice(1).split("/"), name = pages.has(asked) ? asked : "now";
-  show(element("main"), name === "incidents" && id ? incidentPage(overview, id) : pages.get(name)(overview));
+  show(element("main"), (id && { incidents: incidentPage, spaces: spacePage }[name] || pages.get(name))(overview, id));
   show(element("emblem"), drawing(() => bowl(overview.incidents.slice(-3), 68, true)));
   for (const link of document.querySelectorAll("nav a")) link.ariaCurrent = link.hash === `#${name}` ? "page" : null;
   for (const part of ["main", "live"]) element(part).classList.toggle("stale", !isLive);
@@ -19,14 +19,15 @@ function render() {
     : html`node ${overview.node} has not answered since ${date(new Date(overview.time * 1000).toISOString())}`);
 }
 
-/** It is not among the events, which all viewers share: what it shows depends on the user. */
-async function askDaily() {
-  if (location.hash !== "#daily" || !overview || isAskingDaily) return;
-  isAskingDaily = true;
-  const daily = await fetch(`${location.origin}${location.pathname}api/v1/daily`, { signal: AbortSignal.timeout(2 * silenceLimit) })
+/** What depends on the user or on the page is not among the events, which all viewers share. */
+async function askDetail() {
+  const path = location.hash.slice(1), field = path === "daily" ? "daily" : /^spaces\/\w[\w.-]*$/.test(path) && "availability";
+  if (!field || !overview || isAsking) return;
+  isAsking = true;
+  const detail = await fetch(`${location.origin}${location.pathname}api/v1/${path}`, { signal: AbortSignal.timeout(2 * silenceLimit) })
     .then((response) => response.ok ? response.json() : null).catch(() => null);
-  isAskingDaily = false;
-  overview.daily = daily ?? overview.daily;
+  isAsking = false;
+  overview[field] = detail ?? overview[field];
   render();
 }
 
@@ -44,7 +45,7 @@ function connect() {
     isLive = true;
     expectEventWithin(silenceLimit);
     render();
-    askDaily();
+    askDetail();
   };
   expectEventWithin(silenceLimit);
 }
@@ -78,6 +79,6 @@ addEventListener("click", async ({ target }) => {
   await copy(target.dataset.copy);
   target.textContent = "Copied";
 });
-addEventListener("hashchange", () => { render(); askDaily(); scrollTo(0, 0); });
+addEventListener("hashchange", () => { render(); askDetail(); scrollTo(0, 0); });
 addEventListener("resize", render);
 connect();

@@ -121,6 +121,18 @@ paths:
         "403": {$ref: "#/components/responses/Error"}
         "404": {$ref: "#/components/responses/Error"}
         "503": {$ref: "#/components/responses/Error"}
+  /api/v1/spaces/{name}:
+    get:
+      summary: A space's availability and its latest failovers
+      parameters: [{name: name, in: path, required: true, schema: {type: string}, example: default}]
+      responses:
+        "200":
+          description: OK
+          content: {application/json: {schema: {$ref: "#/components/schemas/Availability"}}}
+        "401": {$ref: "#/components/responses/Error"}
+        "403": {$ref: "#/components/responses/Error"}
+        "404": {$ref: "#/components/responses/Error"}
+        "503": {$ref: "#/components/responses/Error"}
   /api/v1/events:
     get:
       summary: An Overview at least once a second, without `incidents` if they are unchanged
@@ -384,6 +396,8 @@ components:
         id: {type: integer, description: 0 until a majority has recorded it}
         kind: {type: string, enum: [node, network, data]}
         cause: {type: string}
+        lost: {type: string, description: The lost writes in words}
+        refused_requests: {type: integer}
         node: {type: integer}
         nodes: {type: array, items: {type: integer}, description: The nodes at fault or the ends of a link}
         planned: {type: boolean}
@@ -407,6 +421,32 @@ components:
       properties:
         after: {type: string, format: date-time}
         before: {type: string, format: date-time}
+    Availability:
+      type: object
+      required: [space, last_day, last_30_days, failovers]
+      properties:
+        space: {type: string}
+        last_day: {$ref: "#/components/schemas/ServiceTotals"}
+        last_30_days: {$ref: "#/components/schemas/ServiceTotals"}
+        failovers: {type: array, items: {$ref: "#/components/schemas/Failover"}, description: The latest 20}
+    ServiceTotals:
+      type: object
+      required: [seconds_without_service, seconds_unmeasured, refused_requests, longest_wait_ms]
+      properties:
+        seconds_without_service: {type: number}
+        seconds_unmeasured: {type: number, description: Before the space or this release existed and while all nodes were down}
+        refused_requests: {type: integer, description: For lack of service}
+        longest_wait_ms: {type: number, description: In an interruption}
+    Failover:
+      type: object
+      required: [time, group, loss]
+      properties:
+        time: {type: string, format: date-time}
+        group: {type: string, description: The space or its shard}
+        from: {type: integer, description: Absent if no running node remembered that leader}
+        to: {type: integer}
+        incident: {type: integer, description: Absent for a planned handover}
+        loss: {type: string}
     LeaderChange:
       type: object
       required: [group, from, to, term, writes_lost_max]
@@ -417,7 +457,8 @@ components:
         term: {type: integer}
         writes_lost: {type: integer, description: Absent while unknown}
         writes_lost_max: {type: integer}
-        space_dropped: {type: boolean, description: What was lost is no longer recorded}
+        era: {type: integer}
+        space_dropped: {type: boolean, description: The space was dropped before its loss was counted}
         loss_unknown: {type: boolean, description: An operator has accepted a loss that has no bound}
         quarantine: {type: string}
     Nodes:

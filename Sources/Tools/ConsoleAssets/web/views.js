@@ -76,13 +76,6 @@ const longestDelay = (incident) => Object.values(incident.delay_ms).sort((a, b) 
 /** An incident has no id until a majority has recorded it. */
 const incidentLink = (incident, text) => incident.id ? html`<a href="#incidents/${incident.id}">${text}</a>` : text;
 
-function writesLost({ cause, groups }) {
-  if (cause === "rolled back" || groups.some((group) => group.loss_unknown)) return "unknown";
-  if (groups.some((group) => group.space_dropped)) return "not recorded";
-  const most = number(sum(groups.map((group) => group.writes_lost ?? group.writes_lost_max)));
-  return groups.some((group) => group.writes_lost == null) ? `≤ ${most}` : most;
-}
-
 function seam(incident, ids, now) {
   const nodes = [...new Set([...ids, incident.node])].sort((a, b) => a - b);
   return html`<div class="seam">
@@ -97,7 +90,7 @@ const measures = (incident) => [
   ["Detection, T_r", `≤ ${duration(incident.detection_ms[1])}`],
   ["Repair, T_c", duration(incident.repair_ms)],
   ["Client delay, D", duration(longestDelay(incident))],
-  ["Writes lost", writesLost(incident)],
+  ["Writes lost", incident.lost],
 ];
 
 const evidence = (incident) => [
@@ -107,6 +100,7 @@ const evidence = (incident) => [
   ...[["1s", "after 1 s"], ["5s", "after 5 s"], ["30s", "after 30 s"], ["close", "at the end"]]
     .map(([key, when]) => [`P_r ${when}`, incident.recovery_rate[key]?.toFixed(2)]),
   ["Data repaired", incident.bytes_repaired ? size(incident.bytes_repaired) : null],
+  ["Refused requests", incident.refused_requests],
   ["Occurrences", incident.count],
 ];
 
@@ -129,7 +123,7 @@ function timeline(incident) {
     [occurred.after.slice(11, 23), "The last sign of health."],
     [after(incident.detection_ms[1]), `Node ${incident.observer} detects the fault.`],
     recovery && [after(recovery[1]), ["Service is restored.", ...leaders].join(" ")],
-    closed && [after(Date.parse(closed) - Date.parse(occurred.after)), "Every node is in full service."],
+    closed && [after(Date.parse(closed) - Date.parse(occurred.after)), `${subject(incident)}: back in full service.`],
   ].filter(Boolean);
 }
 
@@ -167,7 +161,7 @@ function incidentsPage({ incidents }) {
       ["R", "r", (i) => duration(i.recovery_ms?.[1])],
       ["D", "r wide", (i) => duration(longestDelay(i))],
       ["Back after", "r wide", (i) => duration(returnTime(i))],
-      ["Lost", "r", writesLost],
+      ["Lost", "r", (i) => i.lost],
     ])}${legend}`;
 }
 
@@ -243,7 +237,7 @@ function spacesPage({ spaces, node, archive }) {
   return html`<h1 class="${out ? "broken" : ""}">${counted(spaces.length, "space")}, ${out ? `${out} unavailable` : "all available"}</h1>
     <p class="lead">As node ${node} sees them.</p>
     ${table(spaces, [
-      ["Space", "", (s) => html`<b>${s.name}</b><br>${state(`${s.kind}, ${s.strategy}`)}`],
+      ["Space", "", (s) => html`<a href="#spaces/${s.name}"><b>${s.name}</b></a><br>${state(`${s.kind}, ${s.strategy}`)}`],
       ["Replicas on", "wide", (s) => s.nodes.join(", ")],
       ["Leader", "r", (s) => s.leader ?? "none"],
       ["Keys", "r wide", (s) => number(s.keys)],
@@ -255,6 +249,29 @@ function spacesPage({ spaces, node, archive }) {
       ...(spaces.some((s) => s.critical_zones) ? [["Survives a zone", "r wide", (s) =>
         s.critical_zones?.length ? state(`not ${s.critical_zones.join(", ")}`, true) : "any one"]] : []),
     ])}${archive && archiveSection(archive)}`;
+}
+
+function spacePage({ spaces, availability }, name) {
+  const space = spaces.find((space) => space.name === name);
+  if (!space) return html`<h1>There is no space ${name}.</h1>`;
+  const isOut = space.failures_tolerated < 0, time = (ms) => ms ? duration(ms) : "none";
+  const head = html`<h1 class="${isOut ? "broken" : ""}">${name} is ${isOut ? "unavailable" : "available"}.</h1>
+    <p class="lead">${space.kind}, ${space.strategy}, on nodes ${space.nodes.join(", ")}.
+    ${space.leader != null && `Node ${space.leader} leads it.`}</p>`;
+  if (availability?.space !== name) return head;
+  const period = (title, totals, days) => html`<section class="card"><h2>${title}</h2>${facts([
+    ["Without service", time(totals.seconds_without_service * 1000)],
+    ["Refused requests", number(totals.refused_requests)],
+    ["Longest wait", time(totals.longest_wait_ms)],
+    ["Measured", totals.seconds_unmeasured ? `only ${duration((days * 86400 - totals.seconds_unmeasured) * 1000)} of it` : "all of it"],
+  ])}</section>`;
+  return html`${head}<div class="two">${period("Last day", availability.last_day, 1)}${period("Last 30 days", availability.last_30_days, 30)}</div>
+    <h2>Latest failovers</h2>${availability.failovers.length ? table([...availability.failovers].reverse(), [
+      ["When", "", (f) => html`${date(f.time)}${f.group !== name && html`<br>${state(f.group)}`}`],
+      ["Leader", "", (f) => `${f.from ?? "?"} → ${f.to ?? "?"}`],
+      ["Incident", "", (f) => f.incident ? incidentLink({ id: f.incident }, f.incident) : "none"],
+      ["Loss", "r", (f) => f.loss],
+    ]) : html`<p class="lead">None is recorded.</p>`}`;
 }
 
 function scrubCard(scrub) {

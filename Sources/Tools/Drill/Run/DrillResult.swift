@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 import Console
 import FoundationEssentials
 import Terminal
@@ -48,7 +49,8 @@ package struct DrillResult: Encodable {
         mutating func compare(with entries: [LedgerEntry]) {
             self.incident = entries.first { entry in
                 self.fault == .crash
-                    ? entry.cause == "crashed" : entry.kind == self.fault.kind && Set(entry.blamed) == Set(self.targets)
+                    ? entry.isCaused(by: .crashed)
+                    : entry.kind == self.fault.kind && Set(entry.blamed) == Set(self.targets)
             }
             self.other_incidents = entries.filter { [id = self.incident?.id] in $0.id != id }
             let times = [self.incident?.occurred.after, self.injected, self.incident?.occurred.before].compactMap {

@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 import Client
 import Console
 import Formats
@@ -174,9 +175,11 @@ package final class DrillRun {
     }
 
     private func ledger(_ request: AdminRequest) throws -> [LedgerEntry] {
-        LedgerEntry.list(Array(try self.cluster.ask(request, of: self.cluster.nodes[0].id).text!.utf8)).filter {
-            $0.id != 0
+        guard let entries = LedgerEntry.list(try self.cluster.ask(request, of: self.cluster.nodes[0].id).text!.utf8)
+        else {
+            throw ClientError(description: "the incidents cannot be parsed")
         }
+        return entries.filter { $0.id != 0 }
     }
 
     // MARK: The verdict
@@ -192,7 +195,7 @@ package final class DrillRun {
                 tally.acknowledged, tally.lost, tally.doubled, tally.stale
             )
             for change in changes where change.group == space.name {
-                space.declared_lost += change.writes_lost ?? change.writes_lost_max
+                space.declared_lost += Int(clamping: change.loss.bound)
             }
             self.result.spaces[at] = space
             self.result.failures += space.failures

@@ -57,7 +57,7 @@ extension Checklist {
                 .map(\.id),
             // Only a node's own machine has to reach the ports between nodes.
             ports: reports.flatMap { Self.ports(of: $0, addresses, withPeers: target.connect == nil) })
-        self.crashes = ledger?.filter { $0.cause == Incident.Cause.crashed.text } ?? []
+        self.crashes = ledger?.filter { $0.isCaused(by: .crashed) } ?? []
         guard let directory = target.directory else { return }
         self.directory = KeptSettings.anchored(directory)
         let holders = Set(spaces.filter { $0.kind == .postgres }.flatMap(\.nodes))

@@ -26,7 +26,7 @@ extension ClusterView {
     func ledger(by statuses: [NodeStatus]) -> [LedgerEntry]? {
         let up = statuses.filter { $0.state == .up }.map(\.id)
         guard let node = self.answering.first(where: { up.contains($0.id) }) ?? self.answering.first else { return nil }
-        return Self.ask(node.address, .latestIncidents, as: self.access)?.text.map { LedgerEntry.list(Array($0.utf8)) }
+        return Self.ask(node.address, .latestIncidents, as: self.access)?.text.flatMap { LedgerEntry.list($0.utf8) }
     }
 }
 

@@ -1,7 +1,9 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Catalog
 import Client
+import Console
 import Glibc
 import Terminal
 
@@ -24,11 +26,11 @@ struct IncidentsCommand: ParsableCommand {
             if self.target.json {
                 print(text)
             } else {
-                guard let list = AdminJSON.decode(IncidentList.self, from: text) else {
+                guard let list = LedgerEntry.list(text.utf8, withActions: true) else {
                     throw CommandFailure(code: 1, message: "Cannot parse the node's reply: \(text.prefix(200))")
                 }
                 if self.watch, isatty(1) != 0 { print("\u{1b}[H\u{1b}[2J", terminator: "") }
-                print(list.incidents.isEmpty ? "No incidents." : Self.table(list.incidents))
+                print(list.isEmpty ? "No incidents." : Self.table(list))
             }
             if self.watch { sleep(1) }
         } while self.watch
@@ -37,27 +39,28 @@ struct IncidentsCommand: ParsableCommand {
     static let heading =
         "id    detected                  node  cause              T_r ms    T_c ms      R ms  D ms (worst)  P_r 1s / close  state"
 
-    static func table(_ incidents: [IncidentInfo]) -> String {
+    static func table(_ incidents: [LedgerEntry]) -> String {
         ([Self.heading] + incidents.flatMap { [Self.row($0)] + Self.notes(on: $0) }).joined(separator: "\n")
     }
 
     /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs. And what a gap or a
     /// restore has cost, or what a node crashed on.
-    private static func notes(on incident: IncidentInfo) -> [String] {
-        let hasStory = ["archive gap", "restored", "crashed", "halted"].contains(incident.cause)
-        guard hasStory || incident.cause == "postgres failed" && incident.state != "closed" else { return [] }
-        return (incident.actions ?? []).filter { !$0.hasSuffix(" is in full service") && !$0.contains(" leads ") }.map {
+    private static func notes(on incident: LedgerEntry) -> [String] {
+        let hasStory = incident.isCaused(by: .archiveGap, .restored, .crashed, .halted)
+        guard hasStory || incident.isCaused(by: .postgresFailed) && !incident.isClosed else { return [] }
+        // The last ones repeat the failovers and the end.
+        return (incident.actions ?? []).dropLast(incident.groups.count + (incident.isClosed ? 1 : 0)).map {
             "      " + $0.escapedForTerminal()
         }
     }
 
-    static func row(_ incident: IncidentInfo) -> String {
+    static func row(_ incident: LedgerEntry) -> String {
         func text(_ value: Double?, _ digits: Int = 1) -> String { value.map { fixed($0, digits) } ?? "-" }
         let rates =
             "\(text(incident.recovery_rate["1s"] ?? nil, 2)) / \(text(incident.recovery_rate["close"] ?? nil, 2))"
         // The node that was asked alone says so: no majority has taken it into the ledger.
-        let isToldByOne = incident.id == 0
-        return (isToldByOne ? "-" : "\(incident.id)").padded(to: 6) + incident.detected.padded(to: 26)
+        let isToldByOne = incident.id == 0 && !incident.isCaused(by: .unexplained)
+        return (incident.id == 0 ? "-" : "\(incident.id)").padded(to: 6) + incident.detected.padded(to: 26)
             + ((incident.nodes ?? [incident.node]).map(String.init).joined(separator: ",") + " ").padded(to: 6)
             + "\(incident.cause)\(incident.planned ? " (planned)" : "")".padded(to: 17)
             + text(incident.detection_ms.last).leftPadded(to: 8) + text(incident.repair_ms).leftPadded(to: 10)
@@ -69,18 +72,13 @@ struct IncidentsCommand: ParsableCommand {
 
     private static let maxFailoversShown = 3
 
-    private static func summary(of incident: IncidentInfo) -> String {
-        let failovers = (incident.groups ?? []).filter { $0.group != "system" }
-        let isUnknown = incident.cause == "rolled back" || failovers.contains { $0.loss_unknown == true }
-        guard !failovers.isEmpty else { return isUnknown ? "  writes lost: unknown" : "" }
+    private static func summary(of incident: LedgerEntry) -> String {
+        let failovers = incident.groups.filter { $0.group != "system" }
         var moves = failovers.prefix(Self.maxFailoversShown).map { "\($0.group): \($0.from) -> \($0.to)" }
         if failovers.count > moves.count { moves.append("\(failovers.count - moves.count) more") }
-        guard !isUnknown else { return "  \(moves.joined(separator: ", ")); writes lost: unknown" }
-        guard !failovers.contains(where: { $0.space_dropped == true }) else {
-            return "  \(moves.joined(separator: ", ")); writes lost: not recorded, as a space was dropped"
-        }
-        let most = failovers.reduce(0) { $0 &+ ($1.writes_lost ?? $1.writes_lost_max ?? 0) }
-        let bound = failovers.contains { $0.writes_lost == nil } ? "up to " : ""
-        return "  \(moves.joined(separator: ", ")); \(most == 0 ? "nothing lost" : "writes lost: \(bound)\(most)")"
+        var parts = moves.isEmpty ? [] : [moves.joined(separator: ", ")]
+        if let refused = incident.refused_requests, refused > 0 { parts.append("requests refused: \(refused)") }
+        if !moves.isEmpty || !incident.loss.isNone { parts.append(incident.loss.text) }
+        return parts.isEmpty ? "" : "  " + parts.joined(separator: "; ")
     }
 }

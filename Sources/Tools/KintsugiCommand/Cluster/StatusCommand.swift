@@ -1,6 +1,7 @@
 import AdminAPI
 import ArgumentParser
 import ByteText
+import Catalog
 import Client
 import Console
 import Glibc

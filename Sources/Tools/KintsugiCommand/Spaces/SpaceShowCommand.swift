@@ -1,11 +1,12 @@
 import AdminAPI
 import ArgumentParser
+import Console
 import Terminal
 
 extension SpaceCommand {
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a space's shards, its replicas, their zones, and the failures that it survives.",
+            abstract: "Show a space's shards, replicas, zones and availability, and the failures that it survives.",
             discussion: "  kintsugi space show sessions --dir /tmp/k")
 
         @Argument(help: "The space's name.") var name: String
@@ -18,11 +19,14 @@ extension SpaceCommand {
 
         func run() throws {
             guard
-                let space = try SpaceCommand.space(named: self.name, self.target)
+                var space = try SpaceCommand.space(named: self.name, self.target)
                     ?? SpaceCommand.group(named: self.name, self.target)
             else {
                 throw CommandFailure(code: 1, message: "There is no space '\(self.name)': see `kintsugi space list`.")
             }
+            // Earlier releases do not know the request.
+            space.availability = try? decoded(SpaceList.self, self.target.ask(.space(.find(name: self.name))).text)
+                .spaces.first?.availability
             let nodes = try decoded(NodeList.self, self.target.ask(.node(.list)).text).nodes
                 .filter { space.nodes.contains($0.id) }
             guard !self.target.json else { return print(encoded(Output(space: space, nodes: nodes))) }
@@ -49,6 +53,7 @@ extension SpaceCommand {
             if let behind = space.shards_behind {
                 print("behind with functions and settings: \(behind.joined(separator: ", "))")
             }
+            if let availability = space.availability { print(availability.text) }
             let leaderless = space.leaderless.joined(separator: ", ")
             print(leaderless.isEmpty ? space.survival : "unavailable: no leader for \(leaderless)")
         }

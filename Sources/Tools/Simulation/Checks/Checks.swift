@@ -26,6 +26,7 @@ final class Checks: WorldPart {
         try self.world.invariants.check(core, of: node, maxLogBytes: self.world.maxLogBytes)
         try self.majorities.check(of: core, node)
         try self.succession.check(node)
+        try self.ledger.check(core, of: node)
         try self.leases.check(of: core, node)
         try self.world.evicting?.checkEvictions(of: core, node)
         do { try core.checkInvariants() } catch {
@@ -47,7 +48,7 @@ final class Checks: WorldPart {
         guard ledgers.allSatisfy({ $0 == ledgers[0] }) else {
             throw Violation(.equalLedgers, "the ledgers of incidents differ")
         }
-        self.world.counts.incidents = self.present[0].core?.incidentCount ?? 0
+        self.world.counts.incidents = self.present[0].core?.incidents().count ?? 0
         var finals: [[UInt8]?] = []
         for key in Clients.keys {
             let command = CommandCoding.encode(.get, [key.name])
@@ -60,6 +61,7 @@ final class Checks: WorldPart {
         }
         try HistoryCheck(self.operations, lost: try self.tails.check()).check(finals: finals)
         try self.quarantine.check(finals)
+        try self.ledger.checkEnd(finals: finals)
         if self.service.isOn { try self.checkGivenUp(finals) }
     }
 

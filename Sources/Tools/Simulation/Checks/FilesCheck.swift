@@ -20,7 +20,7 @@ final class FilesCheck: FilesPart {
     }
 
     private func isUp(_ node: SimulatedNode) -> Bool {
-        node.core.map { $0.reporter.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
+        node.core.map { $0.health.isReady && !$0.groupStatus.contains(where: \.isRecovering) } ?? false
     }
 
     /// At all times: every acknowledged object has its chunks on some disk, and a node is `up` only with those from before its start.

@@ -26,7 +26,7 @@ final class Healing: WorldPart {
         try self.world.archive?.considerEnding()
         switch self.phase {
         case .recovering:
-            guard self.present.allSatisfy({ $0.isRunning && $0.core!.reporter.isReady }), self.isLed else { break }
+            guard self.present.allSatisfy({ $0.isRunning && $0.core!.health.isReady }), self.isLed else { break }
             self.enter(.demanding)
         case .demanding:
             if self.world.clientLoad.isSatisfied { self.enter(.settling) }
@@ -98,7 +98,7 @@ final class Healing: WorldPart {
             ("the quarantine on all nodes", self.checks.quarantine.isCopied),
             (
                 "right states",
-                self.present.allSatisfy { !self.faults.stateFlips.isWrong($0) && $0.core?.reporter.isReady ?? false }
+                self.present.allSatisfy { !self.faults.stateFlips.isWrong($0) && $0.core?.health.isReady ?? false }
             ),
             ("nothing rotten", self.world.scrubber.isClean),
         ])
@@ -113,21 +113,20 @@ final class Healing: WorldPart {
         for node in self.nodes {
             text += "\n  node \(node.number) \(node.power)\(node.isPaused ? ", paused" : "")"
             guard let core = node.core else { continue }
-            text += ", ready \(core.reporter.isReady)"
+            text += ", ready \(core.health.isReady)"
             if node.disk.capacity != nil { text += ", \(node.disk.freeBytes) bytes free" }
             for group in core.groupStatus {
                 text +=
                     "; \(group.id) \(group.role) term \(group.term) leader \(group.leader.map { "\($0)" } ?? "none") "
                 text += "last \(group.last) commit \(group.commit) applied \(group.applied)"
             }
-            text +=
-                "; incidents followed \(core.followedIncidents), lacking \(self.checks.ledger.lackingIncidents(of: node))"
+            text += "; facts followed \(core.followedIncidents)"
             text += "; tails untold \(core.tails.untoldTails)"
             for subject in core.containment?.openCases ?? [] { text += "; halted \(subject)" }
             if self.world.zones != nil { text += "; \(core.control.balancer.pendingBalance)" }
             if !node.wrongStates.isEmpty { text += "; wrong \(node.wrongStates.keys.map { "\($0)" }.sorted())" }
             if !node.wrongFiles.isEmpty { text += "; wrong on disk \(node.wrongFiles.keys.map { "\($0)" }.sorted())" }
-            text += "; incarnation \(node.member.incarnation), open lost disks \(core.lostDisksOpen)"
+            text += "; incarnation \(node.member.incarnation)"
             let links = self.nodes.filter { node.peers[$0.index].link != nil }.map { "\($0.number)" }
             text += "; connected to \(links.joined(separator: ", "))"
         }
@@ -138,15 +137,14 @@ final class Healing: WorldPart {
         where !slot.owed.isEmpty || slot.satisfied < ClientLoad.demandedOfEach {
             text += "\n  client \(at) of node \(slot.node + 1): \(slot.owed) unanswered, \(slot.satisfied) satisfied"
         }
-        return text
+        return text + (self.checks.ledger.isComplete ? "" : self.present[0].core?.ledger.story ?? "")
     }
 
-    /// Every group's voters are the nodes as they are, one each, nobody waits to become one, and the ledger says so.
+    /// Every group's voters are the nodes as they are, one each, and nobody waits to become one.
     private var hasAllVoters: Bool {
         let members = self.voting.map(\.member)
-        return self.present.allSatisfy { $0.core?.lostDisksOpen == 0 }
-            && self.world.firstGroupsOfAll.allSatisfy { group in
-                self.present.allSatisfy { $0.core.map { self.world.counts(members, in: group, by: $0) } ?? false }
-            }
+        return self.world.firstGroupsOfAll.allSatisfy { group in
+            self.present.allSatisfy { $0.core.map { self.world.counts(members, in: group, by: $0) } ?? false }
+        }
     }
 }

@@ -54,7 +54,7 @@ final class ServiceCheck: WorldPart {
                 note(talks, &self.talksSince[node.index * count + other.index])
                 note(!talks, &self.cutSince[node.index * count + other.index])
             }
-            if node.core?.reporter.isReady ?? false, node.core!.outages.outage == Outage(), node.core!.reachesMajority,
+            if node.core?.health.isReady ?? false, node.core!.outages.outage == Outage(), node.core!.reachesMajority,
                 self.nodes.allSatisfy({ self.talksSince[node.index * count + $0.index] != nil })
             {
                 self.servedIn[node.index] = node.life

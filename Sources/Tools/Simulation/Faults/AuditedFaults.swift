@@ -3,7 +3,8 @@ import Formats
 import NodeCore
 import Replication
 
-/// One detectable fault at a time. When it has healed, the ledger must have it once, with its kind and its nodes.
+/// One detectable fault at a time, in a large cluster also while another node is away. When it has healed, the ledger must
+/// have it once, closed, with its cause, nodes and figures.
 final class AuditedFaults: WorldPart {
     private var isAuditing = false
 
@@ -13,15 +14,24 @@ final class AuditedFaults: WorldPart {
         case wipe, fullDisks, corruptFile
     }
 
-    private struct Expected: Hashable, CustomStringConvertible {
-        let kind: Incident.Kind
+    private struct Expected {
+        let cause: Incident.Cause
         let nodes: [NodeID]
-
-        var description: String { "\(self.kind) \(self.nodes)" }
     }
 
-    /// From a fault, which lasts 4 to 6 s, to its check.
+    /// What was true when the fault came.
+    private struct Onset {
+        let fault: AuditedFault
+        let time: Nanoseconds
+        let length: Nanoseconds
+        let leader: NodeID?
+        let away: SimulatedNode?
+        let known: Set<UInt64>
+    }
+
+    /// For a fault of 4 to 6 s and its check, with a margin before and after for the node that is away.
     private static let auditDelay = Nanoseconds.seconds(14)
+    private static let margin = Nanoseconds.milliseconds(1500)
 
     func inject(_ draw: inout Random) {
         let isAlone = FaultKind.allCases.allSatisfy { $0 == .audited || self.schedule.model[$0] == 0 }
@@ -29,30 +39,91 @@ final class AuditedFaults: WorldPart {
             self.now + Self.auditDelay < self.options.faultTime
         else { return }
         self.isAuditing = true
-        let before = self.nodes[0].core!.faults()
-        let choices = self.options.bug == .missesOwnAbsence ? [.killAll] : AuditedFault.allCases
+        let choices: [AuditedFault] =
+            switch self.options.bug {
+            case .missesOwnAbsence: [.killAll]
+            case .infersOutages, .reportsFromEachPart: [.fullDisks]
+            default: AuditedFault.allCases
+            }
         let fault = choices[Int(draw.below(UInt64(choices.count)))]
-        let expected = self.inject(fault, for: .seconds(4) + draw.below(.seconds(2)), &draw)
-        self.after(Self.auditDelay) {
-            self.isAuditing = false
-            try self.audit(fault, expected, after: before)
+        let mayOverlap = self.nodes.count >= 5 && ![.killAll, .fullDisks, .wipe].contains(fault)
+        let away = mayOverlap && draw.chance(2, in: 3) ? self.nodes.last : nil
+        if let away { self.world.kill(away, &draw) }
+        var draw = Random(seed: draw.next())
+        self.after(Self.margin) {
+            let onset = Onset(
+                fault: fault, time: self.now, length: .seconds(4) + draw.below(.seconds(2)),
+                leader: self.nodes.first { $0.core?.inspect(.default)?.role == .leader }?.member.node, away: away,
+                known: Set(self.nodes[0].core!.incidents().map(\.id)))
+            let expected = self.inject(fault, for: onset.length, &draw)
+            self.after(.milliseconds(3500)) { try self.checkVerdict(during: fault) }
+            self.after(Self.auditDelay - 2 * Self.margin) { try self.audit(onset, expected) }
         }
     }
 
-    private func audit(_ fault: AuditedFault, _ expected: [Expected], after before: [DiagnosedFault]) throws {
-        let new = self.nodes[0].core?.faults().dropFirst(before.count) ?? []
-        let found = new.map { Expected(kind: $0.kind, nodes: $0.nodes) }
+    private func checkVerdict(during fault: AuditedFault) throws {
+        let verdict = self.checks.ledger.verdict
         guard
-            found.count != expected.count || Set(found) != Set(expected) || new.contains(where: { $0.state != .closed })
-        else { return }
-        let lines = new.map { "\($0.kind) \($0.nodes) (\($0.cause), \($0.state))" }
-        throw Violation(.faultsRecorded, "\(fault) should be recorded as \(expected), and is \(lines)")
+            [.wipe, .corruptFile, .slowLinks].contains(fault)
+                || verdict == ([.killAll, .fullDisks].contains(fault) ? .unavailable : .degraded)
+        else { throw Violation(.faultsRecorded, "the verdict during \(fault) is \(verdict)") }
+    }
+
+    private func audit(_ onset: Onset, _ expected: [Expected]) throws {
+        let core = self.nodes[0].core!
+        let new = core.incidents().filter { !onset.known.contains($0.id) }
+        let isListed =
+            new.count == expected.count
+            && expected.allSatisfy { fault in
+                new.contains { $0.cause == fault.cause && $0.nodes == fault.nodes && $0.state == .closed }
+            }
+        if let flaw = isListed
+            ? self.wrongFigure(of: new[0], onset) : "should be \(expected.map { "\($0.cause) \($0.nodes)" })"
+        {
+            let lines = new.map { "\($0.cause) \($0.nodes) \($0.state)" }
+            throw Violation(.faultsRecorded, "\(onset.fault) is \(lines), and \(flaw)\(core.ledger.story)")
+        }
+        if let away = onset.away { self.after(0, .start(away.index, life: away.life)) }
+        self.after(Self.margin) { self.isAuditing = false }
+    }
+
+    private func wrongFigure(of incident: Incident, _ onset: Onset) -> String? {
+        func isClose(_ figure: Nanoseconds?, to truth: Nanoseconds, within slack: Nanoseconds = .milliseconds(50))
+            -> Bool
+        {
+            max(figure ?? 0, truth) - min(figure ?? 0, truth) <= max(slack, truth / 5)
+        }
+        let waits = self.checks.ledger.requests.filter { $0.endedAt > onset.time }
+        if [.killAll, .fullDisks].contains(onset.fault) {
+            let outage =
+                onset.fault == .killAll
+                ? onset.length : (waits.last(where: \.hasFailed)?.endedAt ?? onset.time) - onset.time
+            return isClose(incident.recovery, to: outage, within: .milliseconds(1500))
+                ? nil : "R is \(incident.recovery as Any), not \(outage)"
+        }
+        guard [.kill, .powerCut, .freeze, .isolation].contains(onset.fault) else { return nil }
+        let (all, present) = (UInt32(self.nodes.count), UInt32(self.nodes.count - (onset.away == nil ? 0 : 1)))
+        guard incident.rates.samples[0] == .init(serving: present - 1, all: all),
+            incident.rates.atClose == .init(serving: present, all: all)
+        else { return "P_r is \(incident.rates.samples.map { $0?.serving ?? 0 })" }
+        // Other spaces have other leaders and clients.
+        guard self.world.spaces == nil else { return nil }
+        let resumed = self.checks.ledger.leaders.filter { $0.key.group == .default && $0.value.at > onset.time }.map(
+            \.value.at
+        ).min()
+        let outage = onset.leader == incident.node ? resumed.map { $0 - onset.time } : nil
+        guard (incident.recovery == nil) == (outage == nil), isClose(incident.recovery, to: outage ?? 0) else {
+            return "R is \(incident.recovery as Any), not \(outage as Any)"
+        }
+        let (delay, longest) = (incident.delays.values.max(), waits.map(\.wait).max() ?? 0)
+        return isClose(delay, to: longest) ? nil : "D is \(delay as Any), not \(longest)"
     }
 
     private func inject(_ fault: AuditedFault, for length: Nanoseconds, _ draw: inout Random) -> [Expected] {
-        let (node, other) = self.world.anyPair(&draw)!
-        func expect(_ kind: Incident.Kind, _ nodes: [SimulatedNode]) -> [Expected] {
-            [Expected(kind: kind, nodes: nodes.map(\.member.node).sorted())]
+        let running = self.nodes.filter(\.isRunning).shuffled(using: &draw)
+        let (node, other) = (running[0], running[1])
+        func expect(_ cause: Incident.Cause, of nodes: [SimulatedNode]) -> [Expected] {
+            [Expected(cause: cause, nodes: nodes.map(\.member.node).sorted())]
         }
         switch fault {
         case .kill, .powerCut, .killAll:
@@ -61,38 +132,38 @@ final class AuditedFaults: WorldPart {
                 if fault == .powerCut { self.world.losePower(victim, &draw) } else { self.world.kill(victim, &draw) }
                 self.after(length + draw.below(.milliseconds(500)), .start(victim.index, life: victim.life))
             }
-            return expect(.node, victims)
+            return expect(fault == .killAll ? .allDown : fault == .kill ? .killed : .silent, of: victims)
         case .freeze:
             self.world.pause(node, for: length)
-            return expect(.node, [node])
+            return expect(.silent, of: [node])
         case .isolation, .deafness, .muteness, .noStreams:
             let packets: SimulatedNetwork.Packets = fault == .noStreams ? .streams : .all
             for peer in self.nodes where peer !== node {
                 if fault != .muteness { self.world.cut(peer, node, packets, for: length) }
                 if fault != .deafness { self.world.cut(node, peer, packets, for: length) }
             }
-            return expect(.network, [node])
+            return expect(fault == .noStreams ? .noAnswer : .isolated, of: [node])
         case .slowLinks:
             let latency = .milliseconds(40) + draw.below(.milliseconds(160))
             self.note(.slowLink, node, 0, latency)
             self.world.network.distant = (node.index, latency)
             self.after(length) { self.world.network.distant = nil }
-            return expect(.network, [node])
+            return expect(.slowLink, of: [node])
         case .cutLink, .oneWayLink:
             self.world.cut(node, other, for: length)
             if fault == .cutLink { self.world.cut(other, node, for: length) }
-            return expect(.network, [node, other])
+            return expect(.linkDown, of: [node, other])
         case .wipe:
             self.faults.lostDisks.wipe(node, &draw)
-            return expect(.data, [node])
+            return expect(.diskLost, of: [node])
         case .fullDisks:
             for node in self.nodes { self.faults.sickDisks.sicken(node, .full(isCopyOnWrite: false), for: length) }
-            return self.nodes.flatMap { expect(.data, [$0]) }
+            return self.nodes.flatMap { expect(.diskFull, of: [$0]) }
         case .corruptFile:
             let name = NodeFile.identityA.rawValue
             node.disk.rot(node.disk.file(name)!) { $0[0] ^= 1 }
             node.rottenFiles.append(RottenFile(name: name, content: node.disk.file(name)!.bytes))
-            return expect(.data, [node])
+            return expect(.rot, of: [node])
         }
     }
 }

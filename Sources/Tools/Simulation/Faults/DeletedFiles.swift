@@ -7,7 +7,7 @@ final class DeletedFiles: WorldPart {
     /// The newest segment of a journal, while its node is down. Within the bound of `DamageBound`.
     func injectDeletedSegment(_ draw: inout Random) {
         let node = self.anyNode(&draw)
-        guard node.isRunning, node.core!.reporter.isReady, node.disk.condition == .well,
+        guard node.isRunning, node.core!.health.isReady, node.disk.condition == .well,
             self.faults.bound.damage(of: node).isEmpty,
             self.faults.bound.isMinorityDamaged(with: node), !node.journal!.isFailing,
             let newest = node.journal!.extents.max(by: { $0.generation < $1.generation }), newest.durableBlocks > 0,

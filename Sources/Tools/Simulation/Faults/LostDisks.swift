@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -28,7 +29,7 @@ final class LostDisks: WorldPart {
         self.world.takeDown(node, &draw)
         self.note(.wiped, node)
         node.disk = SimulatedDisk()
-        node.notedIncidents.removeAll()
+        node.notedFacts = FactSet()
         self.faults.snapshotRot.forgetRot(of: node)
         node.member = node.founder
         node.expected = [DurableState()]
@@ -74,7 +75,7 @@ final class LostDisks: WorldPart {
     func putBack(_ image: DiskImage, at node: SimulatedNode) {
         self.note(.oldCopy, node, image.run)
         node.disk = image.disk
-        node.notedIncidents.removeAll()
+        node.notedFacts = FactSet()
         self.faults.snapshotRot.forgetRot(of: node)
         node.member = image.member
         node.lastRun = image.run

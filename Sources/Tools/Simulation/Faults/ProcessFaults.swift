@@ -56,7 +56,7 @@ final class ProcessFaults: WorldPart {
 
     /// After any other fault a node is back within two seconds, and mends what the others should have mended without it.
     func injectOutage(_ draw: inout Random) {
-        guard self.present.allSatisfy({ $0.isRunning && $0.core!.reporter.isReady }) else { return }
+        guard self.present.allSatisfy({ $0.isRunning && $0.core!.health.isReady }) else { return }
         let absent = self.anyNode(&draw)
         for node in self.present where node === absent || draw.chance(1, in: 2) {
             var own = Random(seed: draw.next())

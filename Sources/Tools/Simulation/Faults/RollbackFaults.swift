@@ -48,7 +48,7 @@ final class RollbackFaults: WorldPart {
 
     private var isWholeAndServing: Bool {
         self.present.allSatisfy { node in
-            node.isAwake && node.core!.reporter.isReady && node.version >= Feature.recovery.version
+            node.isAwake && node.core!.health.isReady && node.version >= Feature.recovery.version
                 && node.disk.condition == .well && self.faults.bound.damage(of: node).isEmpty
                 && self.faults.lostDisks.mayBeCopied(node)
         }

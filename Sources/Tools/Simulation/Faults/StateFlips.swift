@@ -59,12 +59,13 @@ final class StateFlips: WorldPart {
     }
 
     private static func madeUpIncident(_ number: UInt64) -> [UInt8] {
-        var account = Incident.Account(
+        var account = LegacyRecord.Account(
             observer: NodeID(99), episode: number, detected: WallTime(nanoseconds: 1), window: 0)
         account.repair = 1
         account.closed = 1
         return CatalogCommand.report(
-            Incident(kind: .node, cause: .silent, node: NodeID(99), run: number, isPlanned: false, accounts: [account])
+            LegacyRecord(
+                kind: .node, cause: .silent, node: NodeID(99), run: number, isPlanned: false, accounts: [account])
         ).encoded()
     }
 

@@ -22,7 +22,10 @@ extension PlantedBug {
         case .deliversGivenUp: ["faults=networks", "ticks=1000"]
         case .hearsNoDoubt, .keepsClients: ["workload=quiet", "faults=stream-cut,every=4000", "ticks=4000"]
         case .fixesTimeouts: ["strategy=primary-backup", "faults=links", "ticks=1000"]
-        case .missesOwnAbsence: ["workload=quiet", "faults=audited", "ticks=1000"]
+        case .swallowsFaults: ["nodes=5", "workload=quiet", "faults=audited", "ticks=1000"]
+        case .reportsFromReplay: ["workload=quiet", "faults=disks,process-crash,every=1500", "ticks=800"]
+        case .missesOwnAbsence, .infersOutages, .reportsFromEachPart:
+            ["workload=quiet", "faults=audited", "ticks=1000"]
         case .letsTwinsIn: ["faults=twins"]
         case .followsOneClock: ["workload=locks", "faults=clocks", "ticks=600"]
 

@@ -162,7 +162,7 @@ final class AccessLoad: WorldPart, SimulatedLoad {
     /// At the end of each turn.
     func endTurn(at node: SimulatedNode) throws {
         let process = self.process(of: node)
-        if !process.hasServed { process.hasServed = node.core!.reporter.mayServe }
+        if !process.hasServed { process.hasServed = node.core!.health.mayServe }
         if !process.waiters.isEmpty {
             for resume in process.waiters.takeDue(now: node.instant(at: self.now)) { resume() }
         }

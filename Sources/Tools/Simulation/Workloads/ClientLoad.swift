@@ -5,6 +5,8 @@ import Replication
 /// Clients of each node: a few connections with pipelines of SET, GET, INCR and APPEND on few keys.
 final class ClientLoad: WorldPart, SimulatedLoad {
     private(set) var clients = Clients()
+    /// By slot.
+    private var answeredAt: [Int: Nanoseconds] = [:]
 
     func begin() {
         for node in 0..<self.options.nodes {
@@ -121,6 +123,9 @@ final class ClientLoad: WorldPart, SimulatedLoad {
                 if admission == .queued { self.clients.slots[slot].queued = number }
             }
         } catch {
+            if let refusal = error as? Refusal, [.disksFull, .tooFewCopies].contains(refusal) {
+                self.checks.ledger.noteReply(at: node, since: self.now, hasFailed: true)
+            }
             self.refused(number, of: slot)
         }
         self.scheduleTurn(node)
@@ -142,6 +147,13 @@ final class ClientLoad: WorldPart, SimulatedLoad {
         }
         let number = self.clients.slots[slot].owed.removeFirst()
         let kind = self.clients.operations[number].kind
+        if kind != .wait {
+            let since = max(self.clients.operations[number].time, self.answeredAt[slot] ?? 0)
+            self.checks.ledger.noteReply(
+                at: self.nodes[self.clients.slots[slot].node], since: since,
+                hasFailed: outcome != .answered && self.world.traps == nil)
+        }
+        self.answeredAt[slot] = self.now
         // What a wrong state answers counts as no answer.
         let isExposed = self.nodes[self.clients.slots[slot].node].wrongStates[.default] != nil
         let isTransaction = outcome == .answered && self.isTransaction(number)

@@ -120,7 +120,7 @@ final class NodeChanges: WorldPart, SimulatedLoad {
         machine.expected = [DurableState()]
         (machine.lastRun, machine.begunRun) = (0, 0)
         (machine.image, machine.lostMember) = (nil, nil)
-        machine.notedIncidents.removeAll()
+        machine.notedFacts = FactSet()
         self.faults.snapshotRot.forgetRot(of: machine)
     }
 

@@ -76,7 +76,7 @@ final class SmallObjects: FilesPart {
 
     /// At all times: what has left a node's memory is in a pack on some disk. That may be a later pack than the node knows of.
     func checkPacks() throws {
-        guard let node = self.present.first(where: { $0.core?.reporter.isReady == true }) else { return }
+        guard let node = self.present.first(where: { $0.core?.health.isReady == true }) else { return }
         let disks = self.present.map(self.files.chunks)
         func isKept(_ chunk: Chunk) -> Bool {
             disks.contains { $0.holds(chunk) } || self.successors[chunk, default: []].contains(where: isKept)

@@ -1,6 +1,7 @@
 import Database
 import Replication
 import Synchronization
+import Telemetry
 
 /// The databases that a node cannot serve because it is cut off, by name.
 struct DatabaseOutage: Sendable {
@@ -30,7 +31,10 @@ extension PostgresSession {
     /// Before authentication, as PostgreSQL does while it starts: `pg_isready` goes no further, and libpq tries its next host.
     func refuseIfCutOff(_ parameters: [String: String]) throws {
         guard self.server.cannotServe(parameters["database"] ?? parameters["user"] ?? "") else { return }
-        guard Self.readMode(in: parameters) == "stale" else { throw self.cutOff("57P03") }
+        guard Self.readMode(in: parameters) == "stale" else {
+            self.server.options.monitor?.turnedAway(from: parameters["database"] ?? parameters["user"] ?? "")
+            throw self.cutOff("57P03")
+        }
     }
 
     /// The value of `kintsugi.read` at the login.

@@ -5,33 +5,33 @@ package import Replication
 /// The ledger keeps it as an incident with the cause `rolledBack`.
 package struct AcceptedLoss {
     /// For each space, the first term whose failover can no longer be accounted for.
-    private let changes: [Incident.GroupChange]
+    private let changes: [LegacyRecord.GroupChange]
     private let time: WallTime
 
-    package init(_ changes: [Incident.GroupChange], at time: WallTime) {
+    package init(_ changes: [LegacyRecord.GroupChange], at time: WallTime) {
         self.changes = changes
         self.time = time
     }
 
-    init?(_ incident: Incident) {
+    init?(_ incident: LegacyRecord) {
         guard incident.cause == .rolledBack else { return nil }
         self.init(incident.changes, at: incident.authority.detected)
     }
 
     /// A closed incident, for `CatalogCommand.report`.
-    package func incident(at node: NodeID, run: Run, action: String) -> Incident {
-        Incident(closed: .rolledBack, at: node, run: run, time: self.time, actions: [action], changes: self.changes)
+    package func incident(at node: NodeID, run: Run, action: String) -> LegacyRecord {
+        LegacyRecord(closed: .rolledBack, at: node, run: run, time: self.time, actions: [action], changes: self.changes)
     }
 
     /// Whether a failover ended with this loss. Its fault came first, and its new leader did not.
-    func includes(_ change: Incident.GroupChange, detected: WallTime) -> Bool {
+    func includes(_ change: LegacyRecord.GroupChange, detected: WallTime) -> Bool {
         self.changes.contains { own in
             own.group == change.group && (own.term == change.term || own.term < change.term && detected <= self.time)
         }
     }
 }
 
-extension Incident {
+extension LegacyRecord {
     /// One of data that is over when it is entered, for `CatalogCommand.report`. Long actions are cut short.
     package init(
         closed cause: Cause, at node: NodeID, run: Run, time: WallTime, isPlanned: Bool = false, actions: [String],
@@ -51,8 +51,8 @@ extension Incident {
 
 extension GroupRecord {
     /// What a recovery at that node gives up: it begins an era, and stops waiting for former primaries to report their losses.
-    package func changeByRecovery(of group: GroupID, from lost: NodeID, to node: NodeID) -> Incident.GroupChange {
+    package func changeByRecovery(of group: GroupID, from lost: NodeID, to node: NodeID) -> LegacyRecord.GroupChange {
         let term = self.silent.map(\.term).min() ?? Term.first(ofEra: self.term.era + 1)
-        return Incident.GroupChange(group: group, from: lost, to: node, term: term)
+        return LegacyRecord.GroupChange(group: group, from: lost, to: node, term: term)
     }
 }

@@ -1,62 +1,10 @@
 package import Replication
 
-/// One record of the ledger: a symptom of one node, with the account that each observer gave of it. `Diagnosis` groups records
-/// into the faults that users see.
-///
-/// All durations are of one observer's monotonic clock; those of two observers are never mixed in one figure.
-package struct Incident: Sendable, Equatable {
-    package enum Kind: UInt8, Sendable {
-        case node = 1
-        case network = 2
-        case data = 3
-    }
-
-    package enum Cause: UInt8, Sendable {
-        /// Its connections ended and the re-dial was refused.
-        case killed = 1
-        /// Its heartbeats stayed away.
-        case silent = 2
-        /// A later run of it answered.
-        case restarted = 3
-        /// It said that it stops.
-        case stopped = 4
-        /// It died, and no peer recorded that. It reports this itself when it is back.
-        case allDown = 5
-        // Of the observer's link to it, while its heartbeats arrive.
-        case noAnswer = 6
-        case slowLink = 7
-        case chunkPort = 8
-        /// Bytes at rest are not what was written.
-        case rot = 10
-        /// A replica's state was not what the others' was at a checkpoint.
-        case diverged = 12
-        /// It came back with an empty disk, or an older copy of its own.
-        case diskLost = 16
-        /// Its disk and a majority's were older copies, and the cluster continued with them: acknowledged writes may be lost.
-        case rolledBack = 17
-        // Of its own disk, as it found by itself.
-        case diskFull = 32
-        case diskReadOnly = 33
-        case diskError = 34
-        case diskStuck = 35
-        /// Its machine's clock is not what a majority's are.
-        case clock = 36
-        /// Its disk is much slower than its peers'. From version 9 on.
-        case diskSlow = 37
-        // Of its copy of a space of kind `postgres`.
-        case postgresFailed = 40
-        case corruptPage = 41
-        // Of the continuous archive, from version 8 on.
-        /// It lacks changes of a space, which cannot be restored to those moments.
-        case archiveGap = 48
-        /// An operator has restored a space from it.
-        case restored = 49
-        // Of our own bugs, from version 9 on.
-        /// It left a crash note.
-        case crashed = 56
-        /// One of its replicas stopped before a command that crashes it.
-        case halted = 57
-    }
+/// The ledger's record before version 9: a symptom of one node, with the account that each observer gave of it.
+package struct LegacyRecord: Sendable, Equatable {
+    package typealias Kind = Incident.Kind
+    package typealias Cause = Incident.Cause
+    package typealias Sample = Incident.Sample
 
     package struct GroupChange: Sendable, Equatable, BitwiseCopyable {
         package var group: GroupID
@@ -69,17 +17,6 @@ package struct Incident: Sendable, Equatable {
             self.from = from
             self.to = to
             self.term = term
-        }
-    }
-
-    /// Nodes in full service, at an age of the incident.
-    package struct Sample: Sendable, Equatable, BitwiseCopyable {
-        package var serving: UInt32
-        package var all: UInt32
-
-        package init(serving: UInt32, all: UInt32) {
-            self.serving = serving
-            self.all = all
         }
     }
 
@@ -190,7 +127,7 @@ package struct Incident: Sendable, Equatable {
 
     // MARK: Several observers
 
-    private func isAlike(_ report: Incident) -> Bool {
+    private func isAlike(_ report: LegacyRecord) -> Bool {
         self.kind == report.kind && self.node == report.node && self.run == report.run
             && (self.cause == .diskLost) == (report.cause == .diskLost)
             && (self.cause == .allDown) == (report.cause == .allDown)
@@ -199,7 +136,7 @@ package struct Incident: Sendable, Equatable {
     }
 
     /// Whether the report's observer has told of this very fault before.
-    func continues(_ report: Incident) -> Bool {
+    func continues(_ report: LegacyRecord) -> Bool {
         let account = report.accounts[0]
         return self.isAlike(report)
             && self.accounts.contains { $0.observer == account.observer && $0.episode == account.episode }
@@ -209,7 +146,7 @@ package struct Incident: Sendable, Equatable {
     ///
     /// Reports come in any order and more than once. The same observer and episode: the same fault, told anew. An observer
     /// not heard yet: this fault, unless it was over when the observer came to suspect the node.
-    mutating func absorb(_ report: Incident) -> Bool {
+    mutating func absorb(_ report: LegacyRecord) -> Bool {
         guard self.isAlike(report) else { return false }
         let account = report.accounts[0]
         if let at = self.accounts.firstIndex(where: { $0.observer == account.observer && $0.episode == account.episode }
@@ -243,7 +180,7 @@ package struct Incident: Sendable, Equatable {
     }
 
     /// Whether a report that would join this record, or replace its accounts, is of another fault.
-    private func isDistinct(from report: Incident) -> Bool {
+    private func isDistinct(from report: LegacyRecord) -> Bool {
         let detected = report.accounts[0].detected.nanoseconds
         // A link may have been back for long while its record still waits for a change of leader.
         if self.kind == .network {
@@ -313,15 +250,4 @@ package struct Incident: Sendable, Equatable {
         guard self.repair != nil else { return nil }
         return self.authority.closed ?? self.accounts.compactMap(\.closed).max()
     }
-
-    package var samples: [Sample?] {
-        let authority = self.authority.samples
-        return authority.indices.map { at in authority[at] ?? self.accounts.lazy.compactMap { $0.samples[at] }.first }
-    }
-}
-
-/// The sum, or the greatest number there is: what was committed may say anything, and must not trap.
-func saturating(_ a: UInt64, _ b: UInt64) -> UInt64 {
-    let (sum, isTooLarge) = a.addingReportingOverflow(b)
-    return isTooLarge ? .max : sum
 }

@@ -5,7 +5,7 @@ import Replication
 /// Version 1 is of incidents without repaired bytes and actions, and is written for those: nodes that know only it go on
 /// reading what they can have meant. Version 2 adds to each account u64 bytes repaired, u32 actions, each u32 length, UTF-8.
 /// Version 3, from protocol version 7, adds u8 whether the account is detailed and, if so, u64 back and u64 outage.
-extension Incident {
+extension LegacyRecord {
     private var version: UInt8 {
         if self.accounts.contains(where: \.isDetailed) { return 3 }
         return self.accounts.contains { $0.bytesRepaired > 0 || !$0.actions.isEmpty } ? 2 : 1

@@ -1,0 +1,170 @@
+package import Replication
+
+/// The facts of one incident that is not closed, and its line as they stand.
+package struct Assessment {
+    /// Nil for interruptions that are too slight for a line.
+    package private(set) var incident: Incident?
+    package let conditions: [NodeCondition]
+    package let interruptions: [ServiceInterruption]
+    /// Of its latest fact.
+    package let revision: UInt64
+    /// No node that is present has more to add.
+    package private(set) var isComplete: Bool
+    private var outages: [Ledger.Closure.Outage] = []
+
+    /// An interruption whose observer is away stays open, as that node may have more to tell.
+    package var closure: Ledger.Closure { self.closure(of: self.interruptions.filter(\.isOver)) }
+
+    fileprivate func closure(of interruptions: [ServiceInterruption]) -> Ledger.Closure {
+        Ledger.Closure(
+            incident: self.incident, conditions: self.conditions.map(\.key), interruptions: interruptions.map(\.key),
+            outages: self.outages)
+    }
+
+    /// - Parameter fault: nil if no condition explains the facts.
+    fileprivate init(
+        _ fault: DiagnosedFault?, _ interruptions: [ServiceInterruption], _ failovers: [Failover],
+        _ attribution: Attribution, present: Set<NodeID>
+    ) {
+        (self.conditions, self.interruptions) = (fault?.clues.map(\.condition) ?? [], interruptions)
+        self.revision =
+            (self.conditions.map(\.filing) + interruptions.map(\.filing) + failovers.map(\.filing)).map(\.revision)
+            .max() ?? 0
+        let awaited = interruptions.filter { !$0.isOver && present.contains($0.observer) }
+        let outages = interruptions.filter { $0.outage != nil && !attribution.wasAway(during: $0) }
+        let witness = Self.witness(of: outages, preferring: Set(failovers.map(\.to)))
+        self.incident =
+            fault?.incident(timedBy: witness.first?.observer, present: present)
+            ?? Self.unexplained(interruptions, failovers, isOver: awaited.isEmpty)
+        self.isComplete = awaited.isEmpty && (self.incident.map { $0.back != nil } ?? true)
+        self.countOutages(outages, failovers)
+        guard var incident = self.incident else { return }
+
+        incident.failovers = failovers
+        incident.delays = Dictionary(interruptions.map { ($0.observer, $0.longestWait) }, uniquingKeysWith: max).filter
+        { $0.value > 0 }
+        incident.refused = interruptions.map(\.refused).reduce(0, saturating)
+        let isOut = outages.contains { !$0.isServed && !$0.isOver && present.contains($0.observer) }
+        if !isOut, !witness.isEmpty || incident.blackout != nil {
+            incident.outage = saturating(incident.blackout ?? 0, Self.length(of: witness))
+        }
+        if isOut { incident.back = nil }
+        // A lost disk stays open until its contents are back, although another node took over long before.
+        if incident.repair != nil, incident.cause != .diskLost { incident.state = .repaired }
+        self.incident = incident
+    }
+
+    /// Of each space, one node's outages count. A leader that had died or hung served nobody before that was detected.
+    private mutating func countOutages(_ outages: [ServiceInterruption], _ failovers: [Failover]) {
+        let leaders = Dictionary(grouping: failovers, by: \.key.group)
+        let stoppage = self.incident.flatMap { $0.blackout == nil && $0.cause.stopsService ? $0 : nil }
+        for (group, own) in Dictionary(grouping: outages, by: \.group).sorted(by: { $0.key < $1.key }) {
+            for (at, outage) in Self.witness(of: own, preferring: Set(leaders[group]?.map(\.to) ?? [])).enumerated() {
+                let isOnset = at == 0 && stoppage.map { outage.time.since($0.detected) < .seconds(1) } == true
+                let unnoticed = isOnset ? outage.time.since(stoppage!.detected.earlier(by: stoppage!.window)) : 0
+                self.outages.append(.init(key: outage.key, unnoticed: min(unnoticed, stoppage?.window ?? 0)))
+            }
+        }
+    }
+
+    /// The outages of the node that has seen the most. A new leader knows best when service resumed, unless it came late.
+    private static func witness(of outages: [ServiceInterruption], preferring leaders: Set<NodeID>)
+        -> [ServiceInterruption]
+    {
+        let views = Dictionary(grouping: outages, by: \.observer).map {
+            (node: $0.key, outages: $0.value, length: Self.length(of: $0.value))
+        }
+        .sorted { ($0.length, $0.node) > ($1.length, $1.node) }
+        return
+            (views.first { leaders.contains($0.node) && views[0].length - $0.length < TimeSpan.skew } ?? views.first)?
+            .outages ?? []
+    }
+
+    /// For how long any of one node's outages lasted. They are in order.
+    private static func length(of outages: [ServiceInterruption]) -> Nanoseconds {
+        var (sum, end): (Nanoseconds, WallTime) = (0, WallTime(nanoseconds: 0))
+        for interruption in outages {
+            let next = max(end, interruption.time.later(by: interruption.outage ?? 0))
+            (sum, end) = (sum + next.since(max(end, interruption.time)), next)
+        }
+        return sum
+    }
+
+    private static func unexplained(_ interruptions: [ServiceInterruption], _ failovers: [Failover], isOver: Bool)
+        -> Incident?
+    {
+        if let first = interruptions.first(where: \.isNotable) {
+            let node = first.blamed.first ?? first.observer
+            let end = interruptions.filter { $0.observer == first.observer }.map(\.span.end).max()!
+            return Incident(
+                node: node, nodes: [node], observer: first.observer, detected: first.time,
+                back: isOver ? end - first.span.start : nil)
+        }
+        return failovers.first { !$0.loss.isNone }.map {
+            Incident(node: $0.from, nodes: [$0.from], observer: $0.to, detected: $0.time, back: 0)
+        }
+    }
+}
+
+extension Ledger {
+    /// Groups the facts that are not closed. Only a failover without a loss or a fault is in no assessment.
+    /// - Parameter present: the nodes that can still report.
+    package func assess(present: Set<NodeID>) -> [Assessment] {
+        let faults = Diagnosis(self.facts.conditions.all.filter { !$0.filing.isClosed }).faults.map(DiagnosedFault.init)
+        let attribution = Attribution(faults)
+        // The faults come first, and then what none of them explains.
+        var cases: [(interruptions: [ServiceInterruption], failovers: [Failover])] = faults.map { _ in ([], []) }
+        var handovers: [GroupID: [(terms: ClosedRange<Term>, cases: [Int])]] = [:]
+        var unexplainedUntil: WallTime?
+        for interruption in self.facts.interruptions.all
+        where !interruption.filing.isClosed || interruption.isCounted && interruption.blamed.count > 1 {
+            var found = attribution.faults(behind: interruption)
+            if found.isEmpty, !interruption.filing.isClosed {
+                // It is assessed when its observer is back.
+                guard interruption.isOver || present.contains(interruption.observer) else { continue }
+                if unexplainedUntil.map({ $0 < interruption.time }) ?? true { cases.append(([], [])) }
+                let end = interruption.time.later(by: interruption.length).later(by: ConditionSet.calm)
+                (found, unexplainedUntil) = ([cases.count - 1], max(end, unexplainedUntil ?? end))
+            }
+            for at in found { cases[at].interruptions.append(interruption) }
+            if interruption.termBefore > 0, interruption.termBefore < interruption.termAfter,
+                !attribution.wasAway(during: interruption)
+            {
+                handovers[interruption.group, default: []].append(
+                    (interruption.termBefore + 1...interruption.termAfter, found))
+            }
+        }
+        for failover in self.facts.failovers.all where !failover.filing.isClosed || failover.loss == .unknown {
+            guard !failover.loss.isNone || !cases.isEmpty && failover.from != Failover.nobody else { continue }
+            let felt =
+                handovers[failover.key.group]?.filter { $0.terms.contains(failover.key.term) }.flatMap(\.cases) ?? []
+            let found = attribution.faults(behind: failover, felt: felt.filter { $0 < faults.count })
+            for at in found.isEmpty ? Array(felt.prefix(1)) : found { cases[at].failovers.append(failover) }
+            if found.isEmpty, felt.isEmpty, !failover.loss.isNone, !failover.filing.isClosed {
+                cases.append(([], [failover]))
+            }
+        }
+        return cases.enumerated().map { at, facts in
+            Assessment(
+                at < faults.count ? faults[at] : nil, facts.interruptions, facts.failovers, attribution,
+                present: present)
+        }
+    }
+
+    /// For totals that include what the open incidents have cost so far.
+    package func closingAll(present: Set<NodeID>, now: WallTime) -> Ledger {
+        var ledger = self
+        for assessment in self.assess(present: present) {
+            ledger.close(assessment.closure(of: assessment.interruptions), at: now)
+        }
+        return ledger
+    }
+
+    /// As it will be once a node's own observations have arrived.
+    package func adding(_ own: FactSet, now: WallTime) -> Ledger {
+        var (ledger, facts) = (self, own)
+        facts.failovers = FactList()
+        ledger.take(Report(facts: facts), at: now) { _ in "" }
+        return ledger
+    }
+}

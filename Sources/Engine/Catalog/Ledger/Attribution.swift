@@ -1,0 +1,92 @@
+import Replication
+
+/// Finds the faults that explain an interruption or a failover. It answers with their positions.
+struct Attribution {
+    private typealias Lead = (fault: Int, clue: Clue)
+
+    /// Leaves a primary the time to drop a copy from its set.
+    private static let aftermath = Nanoseconds.seconds(1)
+
+    private let faults: [DiagnosedFault]
+    private let leads: [Lead]
+
+    init(_ faults: [DiagnosedFault]) {
+        self.faults = faults
+        self.leads = faults.indices.flatMap { at in faults[at].clues.map { (at, $0) } }
+    }
+
+    /// Several, if the space lacked several nodes. A fault that has long been open explains it only if no new one does.
+    func faults(behind interruption: ServiceInterruption) -> [Int] {
+        let span = interruption.span
+        let current = self.leads.filter { $0.clue.span.touches(span) }
+        func isNew(_ lead: Lead) -> Bool { lead.clue.condition.time.later(by: Self.aftermath) >= interruption.time }
+        func isAway(_ lead: Lead) -> Bool { lead.clue.cause.kind == .node || lead.clue.cause == .noAnswer }
+        let blamed = current.filter { interruption.blamed.contains($0.clue.subject) }
+        if interruption.filing.isClosed { return self.nearest(blamed, to: interruption.time) }
+
+        let ownCut = blamed.filter { $0.clue.isOfNetwork && isAway($0) && $0.clue.observer == interruption.observer }
+        for leads in [ownCut, blamed.filter { isAway($0) || isNew($0) }] where !leads.isEmpty {
+            return self.nearest(leads, to: interruption.time)
+        }
+        // A handover that merely falls into another node's fault is no part of it.
+        guard interruption.outage == nil || interruption.isNotable else {
+            return self.nearest(blamed, to: interruption.time)
+        }
+        let recovering = self.leads.filter {
+            let condition = $0.clue.condition
+            return TimeSpan(
+                condition.time.later(by: condition.ceased ?? .max), condition.time.later(by: condition.back ?? .max)
+            ).touches(span)
+        }
+        let hindering = current.filter {
+            $0.clue.cause.isOfDisk || $0.clue.isOfNetwork || $0.clue.subject == interruption.observer
+        }
+        let leads = [current.filter(isNew), blamed, recovering, hindering].first { !$0.isEmpty }
+        return leads?.max { $0.clue.span.start < $1.clue.span.start }.map { [$0.fault] } ?? []
+    }
+
+    /// - Parameter felt: the faults of the interruptions that it ended.
+    func faults(behind failover: Failover, felt: [Int]) -> [Int] {
+        let current = self.leads.filter { $0.clue.span.touches(TimeSpan(at: failover.time)) }
+        let accepted = current.filter { failover.loss == .unknown && $0.clue.cause == .rolledBack }.map(\.fault)
+        let ofLeader = self.nearest(
+            current.filter { $0.clue.subject == failover.from && self.faults[$0.fault].nodes.contains(failover.from) },
+            to: failover.time)
+        let blackouts = self.leads.filter {
+            let condition = $0.clue.condition
+            return self.faults[$0.fault].isBlackout && condition.observer == condition.subject
+                && TimeSpan(condition.time, condition.time.later(by: condition.back ?? .max)).touches(
+                    TimeSpan(at: failover.time))
+        }
+        let cause =
+            felt.first { self.faults[$0].nodes.contains(failover.from) } ?? ofLeader.first ?? felt.last
+            ?? blackouts.last?.fault
+        return Set(accepted + [cause].compactMap(\.self)).sorted()
+    }
+
+    /// Whether the observer was itself away. What it could not serve then, others may have.
+    func wasAway(during interruption: ServiceInterruption) -> Bool {
+        self.leads.contains { fault, clue in
+            let fault = self.faults[fault]
+            guard fault.nodes.contains(interruption.observer), !fault.isBlackout else { return false }
+            let isCut =
+                clue.isOfNetwork && fault.nodes.count < clue.condition.rates.nodes ?? .max && clue.cause != .slowLink
+                && clue.cause != .chunkPort
+            guard isCut || [.allDown, .stalled, .silent].contains(clue.cause) && fault.cause.kind == .node else {
+                return false
+            }
+            let resumed = interruption.time.later(by: interruption.outage ?? 0)
+            return clue.span.touches(TimeSpan(at: interruption.time))
+                && clue.span.gap(to: TimeSpan(at: resumed)) < TimeSpan.spread
+        }
+    }
+
+    /// For each node, the fault that was detected closest to the time. That a node was away counts before all else.
+    private func nearest(_ leads: [Lead], to time: WallTime) -> [Int] {
+        func rank(_ lead: Lead) -> (Int, Nanoseconds) {
+            (lead.clue.cause.kind == .node ? 0 : 1, TimeSpan(at: lead.clue.condition.time).gap(to: TimeSpan(at: time)))
+        }
+        return Set(Dictionary(grouping: leads, by: \.clue.subject).values.map { $0.min { rank($0) < rank($1) }!.fault })
+            .sorted()
+    }
+}

@@ -1,0 +1,79 @@
+package import Replication
+
+/// The facts that the catalog owns, and the ledger as it is read.
+extension CatalogMachine {
+    package var takesFacts: Bool { self.version >= Feature.ledgerFacts.version }
+
+    func name(of group: GroupID) -> String { self.spaces[group]?.name ?? "\(group)" }
+
+    /// Begins the ledger, and each new space's availability.
+    func openLedger(at time: WallTime) {
+        guard self.takesFacts else { return }
+        if self.ledger.since == nil {
+            (self.ledger.since, self.ledger.lastID) = (time, self.firstNumber &+ UInt64(self.legacy.count) &- 1)
+        }
+        self.ledger.availability.follow(self.spaces.spaces.map(\.group.id), now: time)
+    }
+
+    /// The command that appoints a primary also records the failover, so no loss can go unrecorded.
+    func noteSuccession(in group: GroupID, from before: GroupRecord, at time: WallTime, loss: WriteLoss? = nil) {
+        guard self.takesFacts, let record = self.records[group], record.term != before.term,
+            let primary = record.primary
+        else { return }
+        let former = before.primary?.member ?? before.former
+        guard former != nil || record.term.era != before.term.era else { return }
+        var failover = Failover(of: group, term: record.term, from: former?.node, to: primary.member.node, at: time)
+        let lag = WriteLoss.atMost(self.spaces[group]?.maxLag.writes ?? 0)
+        failover.loss =
+            loss ?? record.silent.filter { $0.term == record.term }.reduce(.exactly(0)) { sum, _ in sum + lag }
+        self.ledger.take(failover, name: self.name(of: group))
+        guard loss == nil else { return }
+        // The new term answers for those that came to nothing.
+        let void = before.silent.map(\.term).filter { term in !record.history.beginnings.contains { $0.term == term } }
+        self.countLosses(in: group, completing: void)
+    }
+
+    /// - Parameter terms: those for which a former primary is no longer awaited.
+    func countLosses(in group: GroupID, completing terms: [Term] = []) {
+        for term in terms + self.tails.items.filter({ $0.group == group }).map(\.term) {
+            self.ledger.count(
+                self.tails.item(of: group, term)?.writes ?? 0, of: Failover.Key(group: group, term: term),
+                isComplete: terms.contains(term) && self.records[group]?.isSettled(term) == true)
+        }
+    }
+
+    /// An event that is reported as a record, because it may fall into an upgrade: a crash, a restore, an accepted loss.
+    func takeAsFacts(_ record: LegacyRecord) {
+        for condition in record.conditions { self.ledger.take(condition) }
+        for change in record.changes where record.cause == .rolledBack && change.from != change.to {
+            guard self.ledger.failovers(of: change.group).last?.key.term ?? 0 < change.term else { continue }
+            var failover = Failover(
+                of: change.group, term: change.term, from: change.from, to: change.to, at: record.authority.detected)
+            (failover.loss, failover.isAwaited) = (.unknown, true)
+            self.ledger.take(failover, name: self.name(of: change.group))
+        }
+    }
+
+    /// All that are open and the latest others, by id. Those without one come last.
+    /// - Parameter ledger: this catalog's, with what only one node knows so far.
+    package func incidents(
+        latest: Int = .max, in ledger: Ledger? = nil, present: Set<NodeID> = [], walLosses: [GroupID: [WALLoss]] = [:]
+    ) -> [Incident] {
+        var open = (ledger ?? self.ledger).assess(present: present).compactMap(\.incident)
+        for at in open.indices where open[at].id > self.ledger.lastID { open[at].id = 0 }
+        let closed = self.ledger.closed.suffix(max(0, latest - open.count))
+        let earlier = self.legacyIncidents(latest: latest - open.count - closed.count, walLosses: walLosses)
+        return (earlier + closed + open).sorted { $0.id &- 1 < $1.id &- 1 }
+    }
+
+    /// 0 if the ledger no longer has it.
+    func incident(of crash: CrashLedger.Crash) -> UInt64 {
+        guard
+            let condition = self.ledger.facts.conditions.all.last(where: {
+                $0.cause == .crashed && $0.subject == crash.node && $0.time == crash.time
+            })
+        else { return 0 }
+        return self.ledger.assess(present: []).first { $0.conditions.contains(condition) }?.incident?.id
+            ?? condition.filing.incident
+    }
+}

@@ -1,0 +1,138 @@
+package import Replication
+
+/// Measures at one node when each space was out of service, and what its requests met with.
+package struct ServiceMeter: Sendable {
+    private struct Open {
+        var fact: ServiceInterruption
+        let began: Instant
+        /// For how long the outage may have gone unnoticed.
+        var unnoticed: Nanoseconds = 0
+        var reportAfter = Instant(nanoseconds: 0)
+
+        mutating func extend(to now: Instant) {
+            self.fact.length = max(self.fact.length, now - self.began)
+            if !self.fact.isServed { self.fact.outage = self.fact.length }
+        }
+    }
+
+    /// Shortly after a fault, a wait of this length is an interruption.
+    package static let slightWait = Nanoseconds.milliseconds(50)
+    /// Waits and refusals that go on for longer begin another interruption, which may have another cause.
+    private static let maxLength = Nanoseconds.seconds(5)
+
+    private let me: NodeID
+    private var lastNumber: UInt64
+    private var open: [GroupID: Open] = [:]
+    private var ended: [ServiceInterruption] = []
+
+    package init(me: NodeID, run: Run) { (self.me, self.lastNumber) = (me, run << 20) }
+
+    package var groups: [GroupID] { self.open.keys.sorted() }
+    package var isAnyOut: Bool { self.open.values.contains { !$0.fact.isServed } }
+
+    package func isMeasuring(_ group: GroupID) -> Bool { self.open[group] != nil }
+    package func isOut(_ group: GroupID) -> Bool { self.open[group]?.fact.isServed == false }
+    package func awaits(_ node: NodeID) -> Bool {
+        self.open.values.contains { $0.fact.outage != nil && $0.fact.blamed.contains(node) }
+    }
+
+    /// - Parameter term: of the last leader that served.
+    package mutating func out(
+        _ group: GroupID, for nodes: [NodeID], term: Term, isPlanned: Bool = false, unnoticed: Nanoseconds = 0,
+        now: Reading
+    ) {
+        if !self.isOut(group) {
+            var open = self.begin(group, at: now.instant, now: now)
+            (open.fact.termBefore, open.fact.isPlanned, open.unnoticed) = (term, isPlanned, unnoticed)
+            self.open[group] = open
+        }
+        for node in nodes where !self.open[group]!.fact.blamed.contains(node) {
+            self.open[group]!.fact.blamed.append(node)
+            self.open[group]!.reportAfter = now.instant
+        }
+        self.open[group]!.extend(to: now.instant)
+    }
+
+    package mutating func served(_ group: GroupID, term: Term, now: Instant) {
+        guard var open = self.open[group], !open.fact.isServed else { return }
+        open.extend(to: now)
+        (open.fact.isServed, open.fact.termAfter, open.reportAfter) = (true, term, now)
+        self.open[group] = open
+    }
+
+    /// A request has been waiting, and not for work of its own.
+    /// - Parameter threshold: below it, the wait counts only if it has met an outage.
+    package mutating func waited(
+        in group: GroupID, since: Instant, threshold: Nanoseconds, for nodes: [NodeID], now: Reading
+    ) {
+        let wait = now.instant - since
+        guard wait >= threshold || self.outage(of: group, meeting: since) != nil else { return }
+        self.disturb(group, since: since, for: nodes, now: now) { $0.longestWait = max($0.longestWait, wait) }
+    }
+
+    package mutating func refused(in group: GroupID, count: UInt64 = 1, for nodes: [NodeID], now: Reading) {
+        self.disturb(group, since: now.instant, for: nodes, now: now) { $0.refused &+= count }
+    }
+
+    /// A request to another program has ended. It may have been slow by itself, so it counts only as far as it met an outage.
+    package mutating func relayed(in group: GroupID, since: Instant, until: Instant, hasFailed: Bool, now: Reading) {
+        guard let open = self.outage(of: group, meeting: since) else { return }
+        let end = open.fact.isServed ? min(until, open.began + (open.fact.outage ?? 0) + ConditionSet.calm) : until
+        let wait = min(end - since, (end + open.unnoticed) - open.began)
+        self.disturb(group, since: since, for: [], now: now) {
+            $0.longestWait = max($0.longestWait, wait)
+            if hasFailed { $0.refused += 1 }
+        }
+    }
+
+    /// The space is gone.
+    package mutating func end(_ group: GroupID) {
+        guard var fact = self.open.removeValue(forKey: group)?.fact else { return }
+        fact.isOver = true
+        self.ended.append(fact)
+    }
+
+    /// What is to be reported. One that lasts is reported ever more rarely, and at least every minute.
+    package mutating func takeNews(now: Instant) -> [ServiceInterruption] {
+        var news: [ServiceInterruption] = []
+        for group in self.groups {
+            let open = self.open[group]!
+            let isCalm = now - (open.began + open.fact.length) >= ConditionSet.calm
+            if open.fact.isServed,
+                isCalm || open.fact.length - (open.fact.outage ?? 0) >= Self.maxLength + open.fact.longestWait
+            {
+                self.end(group)
+            } else if now >= open.reportAfter {
+                self.open[group]!.reportAfter = now + min(max(.seconds(1), open.fact.length / 4), .seconds(60))
+                news.append(open.fact)
+            }
+        }
+        defer { self.ended = [] }
+        return self.ended + news
+    }
+
+    private func outage(of group: GroupID, meeting since: Instant) -> Open? {
+        guard let open = self.open[group], let outage = open.fact.outage else { return nil }
+        return !open.fact.isServed || since <= open.began + outage ? open : nil
+    }
+
+    private mutating func disturb(
+        _ group: GroupID, since: Instant, for nodes: [NodeID], now: Reading,
+        _ change: (inout ServiceInterruption) -> Void
+    ) {
+        if self.open[group] == nil {
+            var open = self.begin(group, at: since, now: now)
+            (open.fact.isServed, open.fact.blamed) = (true, nodes)
+            self.open[group] = open
+        }
+        self.open[group]!.extend(to: now.instant)
+        change(&self.open[group]!.fact)
+    }
+
+    private mutating func begin(_ group: GroupID, at start: Instant, now: Reading) -> Open {
+        self.end(group)
+        self.lastNumber += 1
+        let key = FactKey(time: now.wall(at: start), observer: self.me, number: self.lastNumber)
+        return Open(fact: ServiceInterruption(key: key, group: group), began: start)
+    }
+}

@@ -1,0 +1,54 @@
+import Replication
+
+/// A stretch of wall-clock time. Spans decide which facts belong together, and never give a duration.
+struct TimeSpan {
+    /// The observers of one fault notice it within this time of each other.
+    static let spread = Nanoseconds.seconds(3)
+    /// By how much two nodes' dates of one event may differ.
+    static let skew = Nanoseconds.milliseconds(300)
+
+    let start: UInt64
+    /// `.max` while it lasts.
+    let end: UInt64
+
+    init(_ start: WallTime, _ end: WallTime) {
+        (self.start, self.end) = (start.nanoseconds, max(start, end).nanoseconds)
+    }
+
+    init(at time: WallTime) { self.init(time, time) }
+
+    var hasEnded: Bool { self.end != .max }
+    var length: Nanoseconds { self.end - self.start }
+
+    func overlap(with other: TimeSpan) -> Nanoseconds {
+        excess(min(self.end, other.end), over: max(self.start, other.start))
+    }
+
+    func gap(to other: TimeSpan) -> Nanoseconds { excess(max(self.start, other.start), over: min(self.end, other.end)) }
+
+    func touches(_ other: TimeSpan) -> Bool { self.gap(to: other) <= Self.skew }
+
+    func starts(with other: TimeSpan) -> Bool {
+        max(self.start, other.start) - min(self.start, other.start) <= Self.spread
+    }
+
+    /// A mere overlap would also match two faults in quick succession.
+    func coincides(with other: TimeSpan) -> Bool {
+        self.starts(with: other) && self.overlap(with: other) > min(self.length, other.length) / 2
+    }
+}
+
+extension WallTime {
+    func earlier(by time: Nanoseconds) -> WallTime { WallTime(nanoseconds: excess(self.nanoseconds, over: time)) }
+    func later(by time: Nanoseconds) -> WallTime { WallTime(nanoseconds: saturating(self.nanoseconds, time)) }
+    func since(_ other: WallTime) -> Nanoseconds { excess(self.nanoseconds, over: other.nanoseconds) }
+}
+
+/// The sum, or the greatest number there is: what was committed may say anything, and must not trap.
+func saturating(_ a: UInt64, _ b: UInt64) -> UInt64 {
+    let (sum, isTooLarge) = a.addingReportingOverflow(b)
+    return isTooLarge ? .max : sum
+}
+
+/// The difference, or 0.
+func excess(_ a: UInt64, over b: UInt64) -> UInt64 { a - min(a, b) }

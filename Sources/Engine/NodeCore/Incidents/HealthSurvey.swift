@@ -1,0 +1,263 @@
+package import Catalog
+import Formats
+package import Replication
+
+/// Says at each tick what is wrong with this node and its peers, and who is in full service. It only reads the other parts.
+package final class HealthSurvey: CorePart {
+    /// By then, a node that serves has looked at its disk.
+    private static let selfCheck = Nanoseconds.seconds(2)
+
+    private let book: IncidentBook
+    private let proof: DiskProof
+    private let disks: DiskWatch
+    private let contents: ContentsWatch
+    private let service: ServiceWatch
+    private let eligibility: LeaderEligibility
+    private let bulk: BulkTraffic
+    private let containment: Containment?
+    private var servesSince: Instant?
+    private var hasNotedAbsence = false
+
+    init(
+        _ table: GroupTable, book: IncidentBook, proof: DiskProof, disks: DiskWatch, contents: ContentsWatch,
+        service: ServiceWatch, eligibility: LeaderEligibility, bulk: BulkTraffic, containment: Containment?
+    ) {
+        (self.book, self.proof, self.disks, self.contents) = (book, proof, disks, contents)
+        (self.service, self.eligibility, self.bulk, self.containment) = (service, eligibility, bulk, containment)
+        super.init(table)
+    }
+
+    private var me: NodeID { self.configuration.me.node }
+
+    func tick() {
+        self.book.clock.follow(
+            own: self.wall, majority: self.table.wallReached(by: self.system.replica.membership), now: self.now)
+        var wrong = self.ownAbsence() + self.ownFaults + self.lostDisks
+        for at in self.roster.peers.indices { wrong += self.symptoms(ofPeer: at) }
+        if self.servesSince == nil, self.mayServe { (self.servesSince, self.book.hasServed) = (self.now, true) }
+        for symptom in wrong { self.book.notice(symptom) }
+        guard self.book.hasOpenIncidents else { return }
+        var conditions = self.book.conditions
+        let facts = conditions.update(
+            wrong: wrong, now: self.book.reading,
+            knowsOwnState: self.roster.hasLasted(self.servesSince, Self.selfCheck),
+            isBack: self.isBack, rate: { self.recoveryRate })
+        self.book.conditions = conditions
+        for fact in facts { self.book.outbox.conditions.take(fact) }
+    }
+
+    // MARK: Symptoms
+
+    /// When all nodes die together, none is left to see it. So each reports its own absence, which lasts until it serves.
+    private func ownAbsence() -> [Symptom] {
+        guard self.servesSince == nil, let lastAlive = self.configuration.lastAlive, !self.proof.identity.beganEmpty,
+            self.hasNotedAbsence || self.table.isCatalogCurrent, !self.roster.register.isLeaving(self.me)
+        else { return [] }
+        let start = self.configuration.wall
+        let absence = Symptom(
+            .allDown, of: self.me, run: self.configuration.run - 1,
+            window: start.nanoseconds - min(lastAlive, start).nanoseconds)
+        self.hasNotedAbsence = true
+        self.book.notice(absence, since: self.turn.startedAt)
+        return [absence]
+    }
+
+    private var ownFaults: [Symptom] {
+        var wrong = self.book.damage.map { self.book.own($0) } + self.disks.symptoms
+        if self.book.fullDisk.isOpen { wrong.append(self.book.own(.diskFull)) }
+        if self.eligibility.clockCheck.ahead != nil { wrong.append(self.book.own(.clock, window: ClockCheck.patience)) }
+        return wrong
+    }
+
+    /// Dates the suspicion exactly. A restart is over before the next tick.
+    func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
+        guard let at = self.roster.place(ofPeer: node), !self.isExcused(node) else { return }
+        self.book.notice(
+            self.absence(ofPeer: at, run: run, cause == .refused ? .killed : cause == .silent ? .silent : .restarted))
+    }
+
+    private func absence(ofPeer at: Int, run: Run, _ cause: Incident.Cause) -> Symptom {
+        Symptom(
+            cause, of: self.roster.peers[at].member.node, run: run, window: self.age(of: self.roster.peers[at].lastGood)
+        )
+    }
+
+    private func age(of sign: Instant) -> Nanoseconds { sign.nanoseconds == 0 ? 0 : self.now - sign }
+
+    /// A node that was removed ends: that is no fault, unless it still leads.
+    private func isExcused(_ node: NodeID) -> Bool {
+        self.roster.register.isLeaving(node) && !self.table.groups.contains { $0.replica.leader?.node == node }
+    }
+
+    private func symptoms(ofPeer at: Int) -> [Symptom] {
+        let (node, run) = (self.roster.peers[at].member.node, self.roster.peers[at].run)
+        // A catch-up fills the link on purpose.
+        if self.roster.peers[at].isRefused || !self.roster.peers[at].isConnected || self.bulk.isFilling(linkTo: node) {
+            self.roster.peers[at].link.excuse(now: self.now)
+        }
+        let roundTrip = self.roster.peers[at].awaited.roundTrip.estimate
+        self.roster.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
+        guard !self.isExcused(node) else { return [] }
+        guard run != 0 else {
+            // Only a current membership tells who should have come.
+            let isDue = self.hasNotedAbsence && self.system.replica.membership.names(node)
+            guard isDue || !self.book.conditions.causes(of: node).isEmpty else { return [] }
+            return [Symptom(.absent, of: node, run: 0, confirmation: .seconds(1))]
+        }
+        if self.roster.peers[at].isSuspected {
+            return [self.absence(ofPeer: at, run: run, self.roster.peers[at].isRefused ? .killed : .silent)]
+        }
+        guard self.proof.identity.isProven, !self.turn.isStopping, !self.roster.peers[at].isStale else { return [] }
+        return self.roster.peers[at].linkSymptoms(hasCostService: self.service.meter.awaits(node), now: self.now).filter
+        { symptom in
+            // A node that is catching up is slow to answer.
+            let known = self.book.conditions.causes(of: node)
+            return known.contains(symptom.cause) || !known.contains { $0.kind == .node }
+        }
+    }
+
+    /// The shell probes a peer's chunk port while transfers to it get no answer.
+    package func probedChunkPort(of node: NodeID, isOpen: Bool) {
+        if let at = self.roster.place(ofPeer: node) {
+            self.roster.peers[at].link.probedChunkPort(isOpen: isOpen, now: self.now)
+        }
+    }
+
+    /// The leader of the system group finds each node whose disk is not the one that the groups count.
+    private var lostDisks: [Symptom] {
+        let leads = self.system.isLeader && self.system.replica.hasCommittedInTerm
+        guard leads || self.hasOutlivedMostDisks else { return [] }
+        return self.roster.peers.compactMap { peer in
+            let isKnown = self.book.conditions.causes(of: peer.member.node).contains(.diskLost)
+            guard
+                isKnown
+                    ? peer.isStale || !self.isInPlace(peer.member)
+                    : peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
+            else { return nil }
+            // The last run of the disk that is gone.
+            var run: Run = 0
+            for known in self.proof.runMemory.runs.members where known.member.node == peer.member.node {
+                if peer.isStale || known.member != peer.member { run = max(run, known.marks.last?.run ?? 0) }
+            }
+            return Symptom(.diskLost, of: peer.member.node, run: run, window: self.age(of: peer.goodBefore))
+        }
+    }
+
+    /// Whether some group still counts an earlier disk of the member's node. Quiet ones are asked in turn. After a start, a
+    /// log's membership is an old one until its leader has committed.
+    private func isDisplacing(_ member: MemberID) -> Bool {
+        self.table.groups.contains { group in
+            guard !group.wasQuiet || self.turn.isTurnOfQuiet(group.id),
+                group.replica.committedMembership.all.contains(where: { $0.node == member.node && $0 != member })
+            else { return false }
+            return group.id == .system || self.table.isCatalogCurrent && group.isCurrent
+        }
+    }
+
+    /// Then there will be no leader to record it. A node that has just started may know only an outdated membership.
+    private var hasOutlivedMostDisks: Bool {
+        guard self.system.replica.leader == nil, self.proof.identity.isProven,
+            self.now - self.turn.startedAt > .seconds(3)
+        else {
+            return false
+        }
+        let members = self.system.replica.membership
+        return members.voters.contains(self.configuration.me)
+            && !Quorum.decides(members) { !self.table.isRefilling($0.node) }
+    }
+
+    // MARK: Full service
+
+    /// P_r: of the nodes that the cluster counts on, those in full service as far as this one can tell.
+    package var recoveryRate: Incident.Sample {
+        let members = self.system.replica.membership
+        let counted = self.roster.peers.filter { members.names($0.member.node) }
+        func isWell(_ node: NodeID) -> Bool {
+            let level = self.disks.diskLevel(of: node)
+            return !level.isFailing && !level.isSlow
+        }
+        let peers = counted.count { self.isServing($0) && ($0.disk == nil || isWell($0.member.node)) }
+        return Incident.Sample(
+            serving: UInt32(peers + (self.isWhole && isWell(self.me) ? 1 : 0)), all: UInt32(counted.count + 1))
+    }
+
+    private var isWhole: Bool {
+        self.table.groups.allSatisfy { $0.isSound && $0.incoming == nil } && !self.contents.lacksContents
+            && self.book.hasSupervisedCopies(self.me)
+    }
+
+    /// Only the subject counts, so another node's fault keeps no condition open.
+    private func isBack(from condition: NodeCondition) -> Bool {
+        guard condition.subject == self.me else {
+            // One that was removed is missed by nobody.
+            guard let at = self.roster.place(ofPeer: condition.subject) else { return true }
+            return condition.cause.kind == .network || self.isServing(self.roster.peers[at])
+        }
+        guard self.servesSince != nil else { return false }
+        if condition.cause.isOfDisk { return !self.table.groups.contains { $0.replica.isDetached } }
+        return condition.cause.kind == .data || condition.cause == .stalled
+            || self.isWhole && self.isInPlace(self.configuration.me)
+    }
+
+    /// Nodes in full service as far as this one can tell: they answer, and where this one leads, they are at most 1,000
+    /// entries behind.
+    private func isServing(_ peer: Peer) -> Bool {
+        guard peer.isConnected, !peer.isUnreachable, !peer.isStale, self.isInPlace(peer.member) else {
+            return false
+        }
+        guard self.contents.hasContents(peer.member.node), self.book.hasSupervisedCopies(peer.member.node) else {
+            return false
+        }
+        return self.table.groups.allSatisfy { group in
+            !group.isLeader || group.placement?.isLeaving(peer.member.node) ?? false
+                || (group.replica.matchIndex(of: peer.member) + 1000 >= group.replica.lastIndex
+                    && !group.replica.isIncomplete(peer.member) && !group.replica.isBehind(peer.member))
+        }
+    }
+
+    /// Whether every group has this incarnation as it is wanted, for good: as a voter, or without a vote where it is a spare or
+    /// drained.
+    private func isInPlace(_ member: MemberID) -> Bool {
+        let mayFollow = self.roster.register.isAside(member.node)
+        guard
+            self.table.guests.allSatisfy({
+                !$0.placement.wants(member.node) || $0.placement.members.voters.contains(member)
+            })
+        else { return false }
+        return self.table.groups.allSatisfy { group in
+            if group.placement?.isLeaving(member.node) ?? false { return true }
+            let committed = group.replica.committedMembership
+            return committed.outgoing.isEmpty
+                && (committed.voters.contains(member) || mayFollow && committed.learners.contains(member))
+        }
+    }
+
+    // MARK: Readiness
+
+    /// Whether this node serves: it knows who leads each group, its run's sessions are open, its state is read back and
+    /// its log is whole.
+    package var isReady: Bool { self.table.groups.allSatisfy(self.isReady) }
+
+    /// A placed space may be without its majority while the cluster has one: the others do not wait for it.
+    private func isReady(_ group: Group) -> Bool {
+        guard group.placement == nil else { return group.incoming?.machine == nil }
+        return (group.origin.state == .open || (group.id > .default && group.origin.isEmpty)) && group.servedBy != nil
+            && group.isSound
+    }
+
+    /// Whether a node that has started is to take clients: it is ready, but for spaces that wait for other nodes.
+    ///
+    /// 1. Node 1 alone counts in `carts`, and dies. Nobody leads that space; all others serve.
+    /// 2. Nodes 2 and 3 are restarted, one after the other. Were they to wait for `carts`, nothing would be served any more.
+    package var mayServe: Bool {
+        self.table.groups.allSatisfy { self.isReady($0) || self.table.isStranded($0) || $0.halt != nil }
+            && self.containment?.delaysService != true
+    }
+
+    /// Whether a node that has served still does, but for spaces that are between two primaries, or have none.
+    package var isReadyForOthers: Bool {
+        self.table.groups.allSatisfy {
+            self.isReady($0) || ($0.replica.strategy.isAppointed && $0.unservedSince != nil)
+        }
+    }
+}

@@ -1,0 +1,127 @@
+import Catalog
+import DequeModule
+package import Replication
+
+/// Tells the `ServiceMeter` which spaces are out of service, and how long their oldest requests have waited. While all is
+/// well it looks only at ticks, so no request needs a timer.
+package final class ServiceWatch: CorePart {
+    /// Clients from this number on are the node's own upkeep. Their requests are not measured.
+    package static let upkeep: ClientID = 3 << 62
+    /// A new space has so long to find its first leader.
+    private static let patienceForFirstLeader = Nanoseconds.seconds(5)
+    /// Requests that come so soon after a stall may have waited in their sockets since it began.
+    private static let waking = Nanoseconds.milliseconds(50)
+
+    private let book: IncidentBook
+    private let outages: OutageWatch
+    private(set) var meter: ServiceMeter
+
+    init(_ table: GroupTable, book: IncidentBook, outages: OutageWatch) {
+        (self.book, self.outages) = (book, outages)
+        self.meter = ServiceMeter(me: table.configuration.me.node, run: table.configuration.run)
+        super.init(table)
+    }
+
+    /// Whether each turn is to look at the space, which makes the figures exact.
+    func isWatching(_ entrance: Entrance) -> Bool {
+        entrance.isWatched || self.now < self.book.alertUntil || self.roster.presence.isPaused(now: self.now)
+    }
+
+    /// Before requests are answered or given up.
+    /// - Parameter queued: the arrival of the oldest request that waits for admission.
+    func look(at entrance: Entrance, queued: Instant? = nil) {
+        let id = entrance.id
+        defer { entrance.isWatched = self.meter.isMeasuring(id) }
+        guard id != .system, self.book.hasServed, entrance.copy?.hasClients != false else { return }
+        guard entrance.copy?.isSupervised != true else { return self.followSupervised(id) }
+        self.followService(at: entrance)
+        let isWorking = entrance.isReadPaused || entrance.copy.map { $0.isMidEntry && $0.halt == nil } == true
+        entrance.worksSince = isWorking ? entrance.worksSince ?? self.now : nil
+        if let start = entrance.worksSince, self.now - start >= ServiceMeter.slightWait / 2 {
+            entrance.workedAt = self.now
+        }
+        guard !entrance.origin.isEmpty || entrance.reads.count > 0 || queued != nil else { return }
+        let read = entrance.reads.batches.first { $0.items[$0.next...].contains { Self.isMeasured($0.client) } }?
+            .created
+        guard var since = [entrance.origin.waitingSince(Self.isMeasured), read, queued].compactMap(\.self).min() else {
+            return
+        }
+        if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking {
+            // Those from before it have been postponed by its length.
+            let length = self.roster.presence.isPaused(now: self.now) ? 0 : stall.upperBound - stall.lowerBound
+            since = min(stall.lowerBound, Instant(nanoseconds: since - Instant(nanoseconds: length)))
+        }
+        let allowance = Nanoseconds(entrance.origin.largeBytes) * OriginStream.allowancePerByte
+        self.waited(in: id, since: max(since, entrance.workedAt), allowance: allowance)
+    }
+
+    /// A request has been waiting, and not for work of its own.
+    package func waited(in group: GroupID, since: Instant, allowance: Nanoseconds = 0) {
+        let isAlert = since < self.book.alertUntil || self.roster.presence.isPaused(now: self.now)
+        let threshold = allowance + (isAlert ? ServiceMeter.slightWait : ServiceInterruption.threshold)
+        self.meter.waited(
+            in: group, since: since, threshold: threshold, for: self.suspects(of: group), now: self.book.reading)
+    }
+
+    /// Requests have failed for lack of service, and not for a fault of their own or a quota.
+    package func refused(in group: GroupID, count: UInt64 = 1) {
+        guard group != .system, self.book.hasServed, !self.table.hasDropped(group) else { return }
+        self.meter.refused(in: group, count: count, for: self.suspects(of: group), now: self.book.reading)
+    }
+
+    func failed(_ client: ClientID, in group: GroupID) {
+        if Self.isMeasured(client), self.table.groups[group]?.isSupervised != true { self.refused(in: group) }
+    }
+
+    /// A request to a supervised space has taken long, or has failed.
+    package func relayed(in group: GroupID, since: Instant, until: Instant, hasFailed: Bool) {
+        self.meter.relayed(in: group, since: since, until: until, hasFailed: hasFailed, now: self.book.reading)
+    }
+
+    func tick() {
+        for id in self.meter.groups {
+            if let entrance = self.entrance(id) { self.look(at: entrance) } else { self.meter.end(id) }
+        }
+        for fact in self.meter.takeNews(now: self.now) { self.book.outbox.interruptions.take(fact) }
+    }
+
+    private func followService(at entrance: Entrance) {
+        let last = entrance.lastServed
+        let leader = last.map { [$0.leader] } ?? []
+        if let lacking = self.outages.nodesLacking(at: entrance) {
+            guard
+                last != nil || !lacking.isEmpty
+                    || self.roster.hasLasted(entrance.unservedSince, Self.patienceForFirstLeader)
+            else {
+                return
+            }
+            return self.meter.out(
+                entrance.id, for: lacking.isEmpty ? leader : lacking, term: last?.term ?? 0,
+                isPlanned: self.outages.outage.isFenced, now: self.book.reading)
+        }
+        guard let served = entrance.servedBy else { return }
+        // A handover can fall between two looks.
+        if let last, last.term != served.term, !self.meter.isOut(entrance.id) {
+            self.meter.out(entrance.id, for: leader, term: last.term, now: self.book.reading)
+        }
+        entrance.lastServed = served
+        self.meter.served(entrance.id, term: served.term, now: self.now)
+    }
+
+    private func followSupervised(_ id: GroupID) {
+        guard let space = self.book.supervised[id] else { return }
+        let absent = self.roster.peers.filter(\.isUnreachable)
+        let silence = absent.first { $0.member.node == space.primary && $0.run != 0 }.map { self.now - $0.lastGood }
+        self.meter.follow(
+            space, of: id, absent: absent.map(\.member.node), silence: silence ?? 0, now: self.book.reading)
+    }
+
+    private func suspects(of group: GroupID) -> [NodeID] {
+        let leader = self.book.supervised[group]?.primary ?? self.entrance(group)?.lastServed?.leader
+        return [leader, self.configuration.me.node].compactMap(\.self)
+    }
+
+    private func entrance(_ id: GroupID) -> Entrance? { self.table.guests[id] ?? self.table.groups[id] as Entrance? }
+
+    private static func isMeasured(_ client: ClientID) -> Bool { client != 0 && client < Self.upkeep }
+}

@@ -1,0 +1,47 @@
+package import Catalog
+package import Replication
+
+/// The record as the ledger needs it.
+extension FailoverRecord {
+    package var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
+
+    package func isServing(with available: [Int]) -> Bool {
+        self.phase == .serving && available.contains(self.primary) && !self.isStalled && !self.isStoppedForUpgrade
+            && !self.condition(of: self.primary).isHung
+            && self.quorum.members.count(where: available.contains) >= self.quorum.size
+    }
+
+    /// - Parameter quarantine: where a node keeps the WAL that was lost with a term.
+    package func supervised(as group: GroupID, available: [Int], quarantine: (Int) -> String) -> SupervisedSpace {
+        func node(_ number: Int) -> NodeID { NodeID(UInt32(clamping: number)) }
+        func describe(_ loss: Loss) -> WALLoss {
+            WALLoss(
+                term: Self.ledgerTerm(loss.nextTerm), maxBytes: loss.maxBytes, bytes: loss.lostBytes,
+                commits: loss.surplus.map { UInt64(clamping: $0.commits) },
+                node: node(loss.surplus?.node ?? loss.ended.primary),
+                path: loss.isUntraceable == true ? nil : quarantine(loss.ended.term))
+        }
+        var space = SupervisedSpace()
+        space.recovering = self.isStoppedForUpgrade ? [] : self.holders.filter { !self.isInService($0) }.map(node)
+        space.losses = self.losses.map(describe)
+        guard let last = self.lastService else { return space }
+        (space.primary, space.term) = (node(last.primary), Self.ledgerTerm(last.term))
+        space.isServing = self.isServing(with: available)
+        space.isPlanned = self.successor != nil || self.isStoppedForUpgrade
+        if self.condition(of: last.primary).isHung { space.stuckFor = Triage.hangTimeout }
+        if self.quorum.members.count(where: available.contains) < self.quorum.size {
+            space.awaited = self.quorum.members.filter { !available.contains($0) }.map(node)
+        }
+        let services = (self.endings ?? []).map(\.service).filter { $0.term < last.term } + [last]
+        space.failovers = zip(services, services.dropFirst()).map { ended, next in
+            var failover = Failover(
+                of: group, term: Self.ledgerTerm(next.term), from: node(ended.primary), to: node(next.primary),
+                at: WallTime(nanoseconds: 0))
+            if let loss = self.losses.last(where: { $0.ended == ended }) { failover.note(describe(loss)) }
+            return failover
+        }
+        return space
+    }
+
+    package static func ledgerTerm(_ number: Int) -> Term { Term.first(ofEra: 1) - 1 + Term(UInt32(clamping: number)) }
+}
