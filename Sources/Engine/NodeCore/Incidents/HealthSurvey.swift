@@ -110,9 +110,9 @@ package final class HealthSurvey: CorePart {
         guard self.proof.identity.isProven, !self.turn.isStopping, !self.roster.peers[at].isStale else { return [] }
         return self.roster.peers[at].linkSymptoms(hasCostService: self.service.meter.awaits(node), now: self.now).filter
         { symptom in
-            // A node that is catching up is slow to answer.
+            // Answers are slow while either node is catching up.
             let known = self.book.conditions.causes(of: node)
-            return known.contains(symptom.cause) || !known.contains { $0.kind == .node }
+            return known.contains(symptom.cause) || !known.contains { $0.kind == .node } && self.roster.hasLasted(self.servesSince ?? self.turn.startedAt, Self.selfCheck)
         }
     }
 
