@@ -34,7 +34,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz fuzz-ports
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak postgres-soak leases pauses zones upgrade bench bars peers
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
 	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
@@ -67,6 +67,7 @@ help:
 	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
+	@echo "  ledger-soak     compare the ledger with 100 short faults under each strategy (STRATEGY, COUNT; needs root)"
 	@echo "  apps            run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "  clients         kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
 	@echo "  upgrade         test a rolling upgrade under load (FROM=commit or binary)"
@@ -246,7 +247,7 @@ stage-simulation:
 	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
 
 LONG_STAGES := slow-pytest simulation differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses eviction zones soak \
-	postgres-soak apps clients upgrade example docs
+	ledger-soak postgres-soak apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
@@ -356,6 +357,15 @@ soak: setup $(NEEDS_FAST) $(PYTHON)
 		$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
 			--all-pairs --minutes $(or $(MINUTES),0) || exit; \
 	done
+
+# Short faults under a light load, so that `make -j3 ledger-soak` can run the strategies side by side.
+LEDGER_FAULTS := cut-off deaf mute no-tcp no-large-packets broken-link freeze kill kill-two kill-all restart drain power-cut \
+	new-disk full-disk frozen-disk hung-backends
+ledger-soak: $(addprefix ledger-soak-,$(or $(STRATEGY),consensus in-sync primary-backup))
+ledger-soak-%: setup $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --count $(or $(COUNT),100) \
+		--seconds 2 4 --long-seconds 6 8 --load 0.5 --poll 10 \
+		--kinds cache database postgres small-objects --faults $(LEDGER_FAULTS)
 
 leases: setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/leases.py --kintsugi '$(FAST_PROGRAM)'

@@ -4,7 +4,18 @@ import math
 
 import pytest
 
-from judge import History, Loss, Sample, Span, Write, admitted_losses, doubled, judge_account, judge_loss
+from judge import (
+    History,
+    Loss,
+    Sample,
+    Span,
+    Write,
+    admitted_losses,
+    doubled,
+    judge_account,
+    judge_admission,
+    judge_loss,
+)
 
 OPEN = [{"state": "closed"}, {"state": "open"}]
 
@@ -101,34 +112,39 @@ def test_the_verdict_is_the_first_word(status):
     assert Sample(0, 1, 1, status, []).verdict == "Healthy"
 
 
-def ledger(*failovers):
-    groups = [{"group": group, "era": 0, "term": term, "writes_lost": lost} for group, term, lost in failovers]
-    return [{"groups": [group]} for group in groups]
+@pytest.mark.parametrize(
+    ("fields", "admitted"),
+    [({"writes_lost": 2}, 2), ({"writes_lost": 0}, 0), ({}, 9), ({"wal_bytes_lost_max": 100}, math.inf)],
+)
+def test_a_failover_admits_its_count_or_else_its_bound(fields, admitted):
+    group = {"group": "cache", "era": 0, "term": 1, "writes_lost": None, "writes_lost_max": 9} | fields
+    assert admitted_losses([{"groups": [group]}] * 2) == {("cache", 0, 1): admitted}
 
 
-def test_only_new_failovers_admit_a_loss():
-    earlier = ledger(("cache", 1, 7))
-    later = earlier + ledger(("cache", 2, 1), ("cache", 3, 2), ("stock", 1, None), ("files", 1, 0))
-    assert admitted_losses(earlier, later) == {"cache": 3, "stock": math.inf, "files": 0}
+@pytest.mark.parametrize("quarantined", ["", "ab"])
+def test_the_new_failovers_have_to_admit_a_loss(quarantined):
+    old, *new = [("cache", 0, term) for term in (1, 2, 3)]
+    loss = Loss("cache", {"a", "b"}, set(quarantined), new, may_quarantine=True, may_vanish=True)
+    assert judge_admission(loss, dict.fromkeys(new, 1)) == []
+    [finding] = judge_admission(loss, {old: 7, new[0]: 1})
+    assert finding.text == "the ledger admits 1 lost writes of cache, but 2 are gone: a b"
 
 
 LOST = "cache lost 2 acknowledged writes: a b"
 
 
 @pytest.mark.parametrize(
-    ("quarantined", "admitted", "may_quarantine", "may_vanish", "expected"),
+    ("quarantined", "may_quarantine", "may_vanish", "expected"),
     [
-        ("", 0, False, False, [LOST, "the ledger admits 0 lost writes of cache, but 2 are gone: a b"]),
-        ("", 2, False, False, [LOST]),
-        ("ab", 2, False, False, [LOST]),
-        ("ab", 0, True, False, []),
-        ("a", 2, True, False, ["cache lost 1 acknowledged writes: b"]),
-        ("", math.inf, True, True, []),
-        ("", 1, True, True, ["the ledger admits 1 lost writes of cache, but 2 are gone: a b"]),
+        ("", False, False, [LOST]),
+        ("ab", False, False, [LOST]),
+        ("ab", True, False, []),
+        ("a", True, False, ["cache lost 1 acknowledged writes: b"]),
+        ("", True, True, []),
     ],
 )
-def test_a_loss_has_to_be_allowed_and_admitted(quarantined, admitted, may_quarantine, may_vanish, expected):
-    loss = Loss("cache", {"a", "b"}, set(quarantined), admitted, may_quarantine, may_vanish)
+def test_a_loss_has_to_be_allowed(quarantined, may_quarantine, may_vanish, expected):
+    loss = Loss("cache", {"a", "b"}, set(quarantined), [], may_quarantine, may_vanish)
     assert [finding.text for finding in judge_loss(loss)] == expected
 
 

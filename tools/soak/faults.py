@@ -3,9 +3,10 @@
 import contextlib
 import shutil
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from random import Random
 
@@ -32,6 +33,11 @@ class Scene:
         return self.node % len(NODES) + 1
 
     @property
+    def nodes(self) -> list[int]:
+        """Those that the fault hits."""
+        return [(self.node - 1 + step) % len(NODES) + 1 for step in range(self.fault.width)]
+
+    @property
     def data(self) -> Path:
         return self.cluster.data(self.node)
 
@@ -46,6 +52,11 @@ Injection = Callable[[Scene], AbstractContextManager[None]]
 @dataclass(frozen=True)
 class Fault:
     inject: Injection
+    # The ledger may give any of them. Empty if it needs no incident.
+    causes: tuple[str, ...] = ()
+    # How many nodes it hits. A link has two ends.
+    width: int = 1
+    ends_process: bool = False
     # It lasts until the cluster must have noticed an outage.
     is_long: bool = False
     # The node loses synced bytes.
@@ -73,7 +84,7 @@ def downtime(end: Callable[[Scene], None]) -> Injection:
     def inject(scene: Scene) -> Iterator[None]:
         end(scene)
         yield
-        scene.cluster.start(*(node for node in NODES if node not in scene.cluster.running), waits=False)
+        scene.cluster.start(*(node for node in scene.nodes if node not in scene.cluster.running), waits=False)
 
     return inject
 
@@ -179,30 +190,56 @@ def has_good_backup(cluster: RoutedCluster, target: Path) -> bool:
     return '"complete"' in cluster.run("backup", "list", str(target), "--json")
 
 
+KILLED = ("killed", "restarted")
 FAULTS = {
-    "cut-off": Fault(packets("ip saddr {node}", "ip daddr {node}")),
-    "deaf": Fault(packets("ip daddr {node}")),
-    "mute": Fault(packets("ip saddr {node}")),
-    "no-tcp": Fault(packets("ip saddr {node} meta l4proto tcp", "ip daddr {node} meta l4proto tcp")),
-    "no-large-packets": Fault(packets("ip saddr {node} meta length > 600")),
-    "broken-link": Fault(packets("ip saddr {node} ip daddr {other}", "ip saddr {other} ip daddr {node}")),
-    "freeze": Fault(lambda scene: stopped(scene.cluster.pid(scene.node))),
-    "kill": Fault(downtime(lambda scene: scene.cluster.kill(scene.node))),
-    "kill-two": Fault(downtime(lambda scene: scene.cluster.kill(scene.node, scene.neighbor)), is_long=True),
-    "kill-all": Fault(downtime(lambda scene: scene.cluster.kill(*NODES))),
-    "restart": Fault(downtime(lambda scene: scene.cluster.stop(scene.node))),
-    "new-disk": Fault(readmission(empty_disk), destroys=True),
-    "deleted-segment": Fault(downtime(delete_newest_segment), destroys=True),
-    "deleted-chunks": Fault(delete_chunks),
+    "cut-off": Fault(packets("ip saddr {node}", "ip daddr {node}"), ("isolated",)),
+    "deaf": Fault(packets("ip daddr {node}"), ("isolated",)),
+    "mute": Fault(packets("ip saddr {node}"), ("isolated",)),
+    "no-tcp": Fault(packets("ip saddr {node} meta l4proto tcp", "ip daddr {node} meta l4proto tcp"), ("no answer",)),
+    "no-large-packets": Fault(packets("ip saddr {node} meta length > 600"), ("no answer",)),
+    "broken-link": Fault(
+        packets("ip saddr {node} ip daddr {other}", "ip saddr {other} ip daddr {node}"), ("link down",), width=2
+    ),
+    "freeze": Fault(lambda scene: stopped(scene.cluster.pid(scene.node)), ("silent", "stalled")),
+    "kill": Fault(downtime(lambda scene: scene.cluster.kill(scene.node)), KILLED, ends_process=True),
+    "kill-two": Fault(
+        downtime(lambda scene: scene.cluster.kill(scene.node, scene.neighbor)),
+        KILLED,
+        width=2,
+        ends_process=True,
+        is_long=True,
+    ),
+    "kill-all": Fault(downtime(lambda scene: scene.cluster.kill(*NODES)), ("all down",), width=3, ends_process=True),
+    "restart": Fault(downtime(lambda scene: scene.cluster.stop(scene.node)), ("stopped",), ends_process=True),
+    "new-disk": Fault(readmission(empty_disk), ("disk lost",), ends_process=True, destroys=True),
+    "deleted-segment": Fault(downtime(delete_newest_segment), ("disk lost", "rot"), ends_process=True, destroys=True),
+    "deleted-chunks": Fault(delete_chunks, ("rot",)),
     "drain": Fault(drain, is_command=True),
     "scrub": Fault(scrub, is_command=True),
-    "full-disk": Fault(lambda scene: scene.disk.kept_full(), is_long=True),
-    "all-disks-full": Fault(fill_all_disks, is_long=True),
-    "frozen-disk": Fault(lambda scene: scene.disk.frozen(), is_long=True),
-    "slow-disk": Fault(lambda scene: scene.disk.slow(scene.random.uniform(0.3, 3)), is_long=True),
-    "power-cut": Fault(downtime(cut_power)),
-    "lost-last-bytes": Fault(readmission(lose_last_bytes), destroys=True),
-    "hung-postmaster": Fault(lambda scene: stopped(postgres_server(scene)), is_long=True),
-    "hung-backends": Fault(hang_postgres_workers, is_long=True),
+    "full-disk": Fault(lambda scene: scene.disk.kept_full(), ("disk full",), is_long=True),
+    "all-disks-full": Fault(fill_all_disks, ("disk full",), width=3, is_long=True),
+    "frozen-disk": Fault(lambda scene: scene.disk.frozen(), ("stuck disk",), is_long=True),
+    "slow-disk": Fault(
+        lambda scene: scene.disk.slow(scene.random.uniform(0.3, 3)), ("slow disk", "stuck disk"), is_long=True
+    ),
+    "power-cut": Fault(downtime(cut_power), KILLED, ends_process=True),
+    "lost-last-bytes": Fault(readmission(lose_last_bytes), ("disk lost",), ends_process=True, destroys=True),
+    "hung-postmaster": Fault(lambda scene: stopped(postgres_server(scene)), ("postgres failed",), is_long=True),
+    "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True),
     "hung-backup": Fault(hang_backup_target, is_long=True),
 }
+MAINTENANCE = ("restart", "drain")
+CUTS = ("cut-off", "deaf", "mute", "broken-link")
+STOPS = ("kill", "freeze", "power-cut")
+
+
+def overlaps(names: Sequence[str]) -> list[tuple[str, str]]:
+    """The pairs of these faults in which the second can begin, at the next node, during the first.
+
+    None destroys data, which no strategy survives at two nodes. The router makes one cut at a time.
+    """
+    pairs = [
+        *product(MAINTENANCE + STOPS, CUTS + STOPS),
+        *product(("full-disk", "frozen-disk", "hung-backends", *CUTS), STOPS),
+    ]
+    return [(first, second) for first, second in pairs if first in names and second in names]

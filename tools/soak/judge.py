@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import Any
+from typing import Any, NamedTuple
 
 VERDICTS = ("Healthy", "Degraded", "Unavailable")
 # After so long an outage, the cluster has to know.
@@ -26,6 +26,10 @@ class Span:
     began: float
     ended: float
 
+    @property
+    def seconds(self) -> float:
+        return self.ended - self.began
+
     def overlaps(self, other: "Span") -> bool:
         return self.began <= other.ended and other.began <= self.ended
 
@@ -35,6 +39,8 @@ class Write(Span):
     """One that is still waiting is not acknowledged, and ends at the time of judging."""
 
     is_acknowledged: bool
+    # None for a mount, which chooses its own nodes and sends several requests.
+    node: int | None = None
 
 
 @dataclass(frozen=True)
@@ -133,24 +139,23 @@ def _false_alarms(history: History) -> Iterator[Finding]:
                 yield Finding(f"Unavailable for {last.ended - first.began:.0f} s, while all clients were served", first)
 
 
-def admitted_losses(earlier: Sequence[Any], later: Sequence[Any]) -> Mapping[str, float]:
-    """By group, how many lost writes the ledger has come to allow for. A loss that it has not counted is infinite."""
+class Failover(NamedTuple):
+    group: str
+    era: int
+    term: int
 
-    def failovers(incidents: Sequence[Any]) -> dict[tuple[str, int, int], float]:
-        return {
-            (group["group"], group["era"], group["term"]): math.inf
-            if group["writes_lost"] is None
-            else group["writes_lost"]
-            for incident in incidents
-            for group in incident["groups"]
-        }
 
-    known = failovers(earlier)
-    losses: dict[str, float] = {}
-    for failover, count in failovers(later).items():
-        if failover not in known:
-            losses[failover[0]] = losses.get(failover[0], 0) + count
-    return losses
+def admitted_losses(ledger: Sequence[Any]) -> dict[Failover, float]:
+    """How many lost writes the ledger allows for."""
+
+    def bound(group: Any) -> float:
+        if group["writes_lost"] is not None:
+            return float(group["writes_lost"])
+        # PostgreSQL's bound is in bytes.
+        return math.inf if group.get("wal_bytes_lost_max") else float(group["writes_lost_max"])
+
+    groups = [group for incident in ledger for group in incident["groups"]]
+    return {Failover(group["group"], group["era"], group["term"]): bound(group) for group in groups}
 
 
 @dataclass(frozen=True)
@@ -160,8 +165,8 @@ class Loss:
     space: str
     items: Collection[str]
     quarantined: Collection[str]
-    # By the ledger.
-    admitted: float
+    # Those of the space that the ledger has gained since the items were last checked.
+    failovers: Collection[Failover]
     # The space's strategy may lose writes, if it keeps them in the quarantine.
     may_quarantine: bool
     # It may, and cannot show them.
@@ -171,14 +176,14 @@ class Loss:
 def judge_loss(loss: Loss) -> list[Finding]:
     vanished = [item for item in loss.items if item not in loss.quarantined]
     forbidden = [] if loss.may_vanish else vanished if loss.may_quarantine else list(loss.items)
-    findings = []
-    if forbidden:
-        findings.append(Finding(f"{loss.space} lost {len(forbidden)} acknowledged writes: {_some(forbidden)}"))
-    # After all nodes were down, only the quarantine has the loss.
-    if len(vanished) > loss.admitted:
-        text = f"the ledger admits {loss.admitted:.0f} lost writes of {loss.space}, but {len(vanished)} are gone"
-        findings.append(Finding(f"{text}: {_some(vanished)}"))
-    return findings
+    return [Finding(f"{loss.space} lost {len(forbidden)} acknowledged writes: {_some(forbidden)}")] if forbidden else []
+
+
+def judge_admission(loss: Loss, admitted: Mapping[Failover, float]) -> list[Finding]:
+    """Writes in the quarantine are lost too."""
+    count = sum(admitted.get(failover, 0) for failover in loss.failovers)
+    text = f"the ledger admits {count:.0f} lost writes of {loss.space}, but {len(loss.items)} are gone"
+    return [Finding(f"{text}: {_some(loss.items)}")] if len(loss.items) > count else []
 
 
 def doubled(items: Sequence[str]) -> set[str]:

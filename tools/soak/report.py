@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from judge import Finding, Sample, Span
+from ledger import nodes_of
 from stores import KINDS
 from writers import Writer
 
@@ -25,6 +26,13 @@ def describe(incident: Any) -> str:
     losses = "".join(f"; {group['group']} lost {group['writes_lost']}" for group in incident["groups"])
     what = f"{incident['cause']} at node {incident['node']}"
     return f"incident {incident['id']}, {incident['detected']}: {what}, {incident['state']}{losses}"
+
+
+def outline(incident: Any) -> str:
+    what = f"#{incident['id']} {incident['cause']} at {nodes_of(incident)}"
+    times = "-".join(moment[11:-1] for moment in (incident["detected"], incident["closed"]) if moment)
+    delay = max(incident["delay_ms"].values(), default=0)
+    return f"{what} {times} {incident['state']}, D {delay:.0f} ms, {incident.get('refused_requests', 0)} refused"
 
 
 class Findings:

@@ -1,4 +1,4 @@
-"""One round after another: aim at a node, inject a fault, await the recovery, and judge what happened."""
+"""One round after another: aim at a node, inject a fault or two, await the recovery, and judge what happened."""
 
 import argparse
 import subprocess
@@ -7,22 +7,27 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import replace
 from random import Random
 
 from audit import Audit
 from commands import COMMANDS, Command, Restore, RotateKey
-from faults import FAULTS, Scene
+from faults import FAULTS, MAINTENANCE, Scene, overlaps
 from harness.network import RoutedCluster
 from harness.nodes import NODES, Failure
 from judge import OUTAGE_SECONDS, RECOVERY_SECONDS, Finding, History, Span, judge_account
+from ledger import Strike
 from pairs import TRIES, Pairs
 from report import Findings, Pauses, say
+from review import Review
 from stores import KINDS, SPACES, kinds_in
 from watch import Watch
 from writers import Writer
 
 SHORT_SECONDS = (2, 14)
 LONG_SECONDS = (OUTAGE_SECONDS + RECOVERY_SECONDS + 10, OUTAGE_SECONDS + RECOVERY_SECONDS + 20)
+# Between the beginnings of two overlapping faults, and between their ends.
+STAGGER_SECONDS = (2, 3)
 
 
 class Rounds:
@@ -30,14 +35,18 @@ class Rounds:
         self, cluster: RoutedCluster, writers: Sequence[Writer], watch: Watch, options: argparse.Namespace
     ) -> None:
         self.findings = Findings()
-        self.faults = Pairs(KINDS, options.faults)
-        self.commands = Pairs(KINDS, options.commands)
+        self.faults = Pairs(options.kinds, options.faults)
+        self.commands = Pairs(options.kinds, options.commands)
         self._cluster = cluster
         self._writers = writers
         self._watch = watch
         self._options = options
         self._random = Random(options.seed)
         self._audit = Audit(cluster, writers, options.strategy)
+        self._review = Review(cluster, writers, watch)
+        self._strikes: list[Strike] = []
+        self._drawn = 0
+        self._overlapping = 0
         self._pauses = Pauses()
         self._title = "at the start"
         self._is_key_rotated = False
@@ -52,7 +61,7 @@ class Rounds:
             while self._options.all_pairs and (self.faults.due() or self.commands.due()):
                 self._round()
             deadline = time.monotonic() + self._options.minutes * 60
-            while time.monotonic() < deadline:
+            while time.monotonic() < deadline or self._drawn < self._options.count:
                 self._round()
         self._judge_account()
         self._title = "at the end"
@@ -60,6 +69,7 @@ class Rounds:
             writer.stop()
         with self._reporting():
             self._report(*self._audit.check_all())
+            self._report(*self._review.check([], []))
         if self._options.all_pairs and (missed := self.faults.missed() + self.commands.missed()):
             self._report(Finding(f"{len(missed)} pairs are not covered, such as {missed[0]}"))
 
@@ -69,6 +79,7 @@ class Rounds:
             self._pauses.table(),
             self._audit.table(),
             f"Rounds that covered each pair\n{self.faults.table('fault')}\n{self.commands.table('command')}",
+            self._review.targets.table(),
             f"Verdicts: {verdicts}; {self._samples_in_outages} in outages. {len(self._watch.stalls)} stalls",
         ]
         return "\n\n".join(parts + self.findings.entries)
@@ -89,11 +100,22 @@ class Rounds:
         is_wanted = self._random.random() < 1 / 3 or self.commands.due()
         return self.commands.draw(self._random) if self._options.commands and is_wanted else None
 
+    def _draw_overlap(self) -> tuple[str, str] | None:
+        """For a third of the faults. Every other pair begins with maintenance."""
+        pairs = overlaps(self._options.faults)
+        if not pairs or 3 * self._overlapping >= self._drawn:
+            return None
+        wants_maintenance = self._overlapping % 4 == 0
+        self._overlapping += 2
+        return self._random.choice([pair for pair in pairs if (pair[0] in MAINTENANCE) == wants_maintenance] or pairs)
+
     def _round(self) -> None:
-        fault = self.faults.draw(self._random)
-        command = None if FAULTS[fault].is_command else self._draw_command()
+        earlier, fault = self._draw_overlap() or (None, self.faults.draw(self._random))
+        self._drawn += 2 if earlier else 1
+        self._strikes = []
+        command = None if earlier or FAULTS[fault].is_command else self._draw_command()
         node = self._random.choice(NODES)
-        self._title = f"{fault} at node {node}" + (f" during {command}" if command else "")
+        self._title = f"{fault} at node {node}" + (f" during {earlier or command}" if earlier or command else "")
         self._is_key_rotated |= command is not None and COMMANDS[command] is RotateKey
         # A generator of its own, so that the seed gives the same rounds whatever happens in them.
         random = Random(self._random.random())
@@ -106,7 +128,7 @@ class Rounds:
             if operator:
                 operator.prepare()
             leading = self._aim(scene, fault)
-            span = self._strike(scene, fault, operator)
+            span = self._overlap(scene, fault, earlier) if earlier else self._strike(scene, fault, operator)
             led = leading
             commanded = operator.spaces_during(span) if operator else []
         self._revive()
@@ -120,8 +142,13 @@ class Rounds:
             scene.afterwards.close()
         self._judge_account()
         with self._reporting():
+            strikes = sorted(self._strikes, key=lambda strike: strike.began)
+            planned: list[Span] = [strike for strike in strikes if FAULTS[strike.name].is_command]
+            self._report(*self._review.check(strikes, [Span(began, time.monotonic())] if operator else planned))
+        with self._reporting():
             self._report(*self._audit.check(node, scene.fault.destroys))
-        self.faults.record(fault, kinds_in(led))
+        if not earlier:
+            self.faults.record(fault, kinds_in(led))
         if command:
             self.commands.record(command, kinds_in(commanded))
 
@@ -147,16 +174,42 @@ class Rounds:
                 break
         return [space for space in SPACES if spaces[space].get("leader") == scene.node]
 
+    @contextmanager
+    def _injected(self, scene: Scene, name: str) -> Iterator[None]:
+        began, fault = time.monotonic(), scene.fault
+        with fault.inject(scene):
+            # So that every kind meets even a fault that is shorter than its clients' pauses.
+            for writer in self._writers:
+                writer.hurry()
+            yield
+        self._strikes.append(Strike(began, time.monotonic(), name, scene.nodes, fault.causes, fault.ends_process))
+
+    def _lengths(self, scene: Scene) -> Sequence[float]:
+        """Empty unless an option has set them."""
+        return (scene.fault.is_long and self._options.long_seconds) or self._options.seconds or ()
+
+    def _overlap(self, scene: Scene, fault: str, earlier: str) -> Span:
+        """The earlier fault hits the nodes before the scene's. Either may end first, but a command needs a majority."""
+        other = replace(scene, fault=FAULTS[earlier], node=NODES[scene.node - 1 - FAULTS[earlier].width])
+        seconds = scene.random.uniform(*self._lengths(other) or SHORT_SECONDS)
+        say(f"{self._title} at node {other.node}, for {seconds:.0f} s")
+        began = time.monotonic()
+        with ExitStack() as first, ExitStack() as second:
+            first.enter_context(self._injected(other, earlier))
+            time.sleep(scene.random.uniform(*STAGGER_SECONDS))
+            second.enter_context(self._injected(scene, fault))
+            time.sleep(seconds)
+            (second if other.fault.is_command else scene.random.choice([first, second])).close()
+            time.sleep(scene.random.uniform(*STAGGER_SECONDS))
+        return Span(began, time.monotonic())
+
     def _strike(self, scene: Scene, fault: str, operator: Command | None) -> Span:
         is_long = scene.random.random() < 1 / 8 or scene.fault.is_long
-        seconds = scene.random.uniform(*self._options.seconds or (LONG_SECONDS if is_long else SHORT_SECONDS))
+        seconds = scene.random.uniform(*self._lengths(scene) or (LONG_SECONDS if is_long else SHORT_SECONDS))
         say(f"{self._title}, for {seconds:.0f} s")
         with operator.under_way() if operator else nullcontext():
             began = time.monotonic()
-            with scene.fault.inject(scene):
-                # So that every kind meets even a fault that is shorter than its clients' pauses.
-                for writer in self._writers:
-                    writer.hurry()
+            with self._injected(scene, fault):
                 time.sleep(seconds)
                 span = Span(began, time.monotonic())
         pause, kind = max((writer.longest_pause(span), writer.kind) for writer in self._writers if writer.moves)
@@ -180,7 +233,7 @@ class Rounds:
         began = time.monotonic()
         with self._reporting():
             self._await_clients()
-            self._await(lambda: "" if self._watch.is_healthy(began) else "the cluster is not Healthy")
+            self._await(lambda: self._ill_health(began), pause=0.7)
             self._await(lambda: "" if self._cluster.is_up() else "a node is not up")
             say(f"healthy after {time.monotonic() - began:.0f} s")
             return
@@ -189,6 +242,14 @@ class Rounds:
         self._cluster.kill(*NODES)
         self._cluster.start(*NODES)
         self._await_clients()
+
+    def _ill_health(self, since: float) -> str:
+        if self._watch.is_healthy(since):
+            return ""
+        if any("kintsugi quarantine list" in sample.status for sample in self._watch.samples[-1:]):
+            self._audit.empty_quarantine()
+        self._watch.hurry()
+        return "the cluster is not Healthy"
 
     def _await_clients(self) -> None:
         began = time.monotonic()
@@ -200,16 +261,16 @@ class Rounds:
             names = ", ".join(writer.client.name for writer in unserved)
             return f"no write of {names} is acknowledged ({unserved[0].last_error})" if unserved else ""
 
-        self._await(complaint)
+        self._await(complaint, pause=0.1)
 
-    def _await(self, complaint: Callable[[], str]) -> None:
+    def _await(self, complaint: Callable[[], str], pause: float = 0.5) -> None:
         began = time.monotonic()
         while text := complaint():
             if exits := self._cluster.exits():
                 raise Failure(f"{text}, and node {min(exits)} has ended")
             if self._watch.seconds_awake(began) > self._options.patience:
                 raise Failure(f"after {self._options.patience:.0f} s without a fault, {text}")
-            time.sleep(0.5)
+            time.sleep(pause)
 
     def _judge_account(self) -> None:
         samples = self._watch.samples[self._judged_samples :]
@@ -219,7 +280,8 @@ class Rounds:
         now = time.monotonic()
         since = samples[0].began - 2 * OUTAGE_SECONDS
         moving = [writer for writer in self._writers if writer.moves]
-        writes = {kind: [each for one in moving if one.kind == kind for each in one.writes(since)] for kind in KINDS}
+        kinds = self._options.kinds
+        writes = {kind: [each for one in moving if one.kind == kind for each in one.writes(since)] for kind in kinds}
         history = History(writes, samples, list(self._watch.stalls), self._unwatched, now)
         self._verdicts.update(sample.verdict for sample in samples)
         self._samples_in_outages += sum(bool(sample.status and history.failing(sample)) for sample in samples)

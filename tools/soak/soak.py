@@ -19,17 +19,17 @@ from harness.spaces import STRATEGIES
 from judge import VERDICTS
 from rounds import Rounds
 from stores import KINDS, SPACES, strategy_of
-from watch import Watch
+from watch import PAUSE_SECONDS, Watch
 from writers import Writer
 
 DISK_MEGABYTES = 4000
 
 
-def start_writers(cluster: RoutedCluster, strategy: str, load: float) -> list[Writer]:
+def start_writers(cluster: RoutedCluster, strategy: str, kinds: list[str], load: float) -> list[Writer]:
     for space, options in SPACES.items():
         cluster.insist("space", "create", space, *options, "--strategy", strategy_of(space, strategy))
     spaces = cluster.spaces()
-    stores = {kind: store(cluster, spaces[store.space]) for kind, store in KINDS.items()}
+    stores = {kind: store(cluster, spaces[store.space]) for kind, store in KINDS.items() if kind in kinds}
     for store in stores.values():
         store.prepare()
     writers = [Writer(kind, store, node, load) for kind, store in stores.items() for node in NODES]
@@ -45,8 +45,13 @@ def parse_arguments() -> argparse.Namespace:
     add("--kintsugi", type=Path, required=True, help="the program")
     add("--strategy", choices=STRATEGIES, required=True)
     add("--all-pairs", action="store_true", help="first cover every pair of a kind and a fault or command, or fail")
-    add("--minutes", type=float, help="how long to go on: 20 by default, and 0 after --all-pairs")
+    add("--minutes", type=float, help="how long to go on: 20 by default, and 0 with --all-pairs or --count")
+    add("--count", type=int, default=0, help="go on until so many faults have been injected")
+    add("--kinds", nargs="+", choices=KINDS, default=list(KINDS), help="of clients; cache has to be among them")
+    add("--poll", type=float, default=PAUSE_SECONDS, help="seconds between two samples of the verdict")
+    add("--keep", action="store_true", help="keep the logs and the ledger even without a finding")
     add("--seconds", type=float, nargs=2, help="shortest and longest fault: by default 2 to 14, or 40 to 50")
+    add("--long-seconds", type=float, nargs=2, help="the same for faults that take long to detect, such as sickness")
     add("--faults", nargs="+", choices=FAULTS)
     add(
         "--commands", nargs="*", choices=COMMANDS, help="under way during faults: by default all, or none with --faults"
@@ -57,12 +62,14 @@ def parse_arguments() -> argparse.Namespace:
     add("--plant", choices=VERDICTS, help="have `status` always say this, to see the soak fail")
     options = parser.parse_args()
     if options.minutes is None:
-        options.minutes = 0 if options.all_pairs else 20
+        options.minutes = 0 if options.all_pairs or options.count else 20
     if options.commands is None:
         options.commands = [] if options.faults else list(COMMANDS)
     options.faults = options.faults or list(FAULTS)
     if options.commands and all(FAULTS[fault].is_command for fault in options.faults):
         parser.error("these faults are commands themselves")
+    if "cache" not in options.kinds:
+        parser.error("--kinds has to include cache")
     return options
 
 
@@ -75,8 +82,8 @@ def main() -> int:
         # A full disk refuses nothing until the segment in use is full too.
         cluster.flags = ["--journal-segment-bytes", "1mb"]
         cluster.start(*NODES)
-        writers = start_writers(cluster, options.strategy, options.load)
-        with Watch(cluster, options.plant) as watch:
+        writers = start_writers(cluster, options.strategy, options.kinds, options.load)
+        with Watch(cluster, options.plant, options.poll) as watch:
             rounds = Rounds(cluster, writers, watch, options)
             try:
                 rounds.run()
@@ -86,7 +93,8 @@ def main() -> int:
     if rounds.findings.entries:
         print(f"FAILED with {len(rounds.findings.entries)} findings; the logs are in {folder}")
         return 1
-    shutil.rmtree(folder)
+    if not options.keep:
+        shutil.rmtree(folder)
     print("held")
     return 0
 

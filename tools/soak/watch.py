@@ -19,11 +19,13 @@ STALL_SECONDS = 1.5
 
 
 class Watch:
-    def __init__(self, cluster: RoutedCluster, planted_verdict: str | None) -> None:
+    def __init__(self, cluster: RoutedCluster, planted_verdict: str | None, pause: float) -> None:
         self.samples: list[Sample] = []
         self.stalls: list[Span] = []
         self._cluster = cluster
         self._planted_verdict = planted_verdict
+        self._pause = pause
+        self._is_due = threading.Event()
         self._is_over = threading.Event()
 
     def __enter__(self) -> Self:
@@ -33,6 +35,10 @@ class Watch:
 
     def __exit__(self, *_: object) -> None:
         self._is_over.set()
+
+    def hurry(self) -> None:
+        """Takes the next sample at once."""
+        self._is_due.set()
 
     def is_healthy(self, since: float) -> bool:
         return any(sample.began >= since and sample.verdict == "Healthy" for sample in self.samples[-1:])
@@ -52,7 +58,7 @@ class Watch:
 
     def _ask_in_turn(self) -> None:
         node = NODES[0]
-        while not self._is_over.wait(PAUSE_SECONDS):
+        while not self._is_over.is_set():
             began = time.monotonic()
             status = self._status(node)
             incidents = self._incidents(node) if status else None
@@ -61,6 +67,8 @@ class Watch:
             # A false alarm has to last, and may be this node's alone.
             if sample.verdict != "Unavailable":
                 node = node % len(NODES) + 1
+            self._is_due.clear()
+            self._is_due.wait(self._pause)
 
     def _output(self, *words: str, at: int) -> str:
         with contextlib.suppress(Failure):

@@ -1,5 +1,6 @@
 """Clients that write numbered items, each of them once, and remember which were acknowledged."""
 
+import bisect
 import itertools
 import threading
 import time
@@ -8,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from harness.nodes import NODES, TIMEOUT, Failure
 from judge import Span, Write
-from stores import Client, Store
+from stores import Client, Mount, Store
 
 
 class Writer:
@@ -50,7 +51,10 @@ class Writer:
     def writes(self, since: float) -> list[Write]:
         began = self._waiting_since
         waiting = [] if began is None else [Write(began, time.monotonic(), is_acknowledged=False)]
-        return [write for write in self._writes if write.ended >= since] + waiting
+        return self.finished_writes(since) + waiting
+
+    def finished_writes(self, since: float) -> list[Write]:
+        return self._writes[bisect.bisect_left(self._writes, since, key=lambda write: write.ended) :]
 
     def is_served(self, since: float) -> bool:
         recent = itertools.takewhile(lambda write: write.began >= since, reversed(self._writes))
@@ -64,8 +68,9 @@ class Writer:
         for number in itertools.count(1):
             began = time.monotonic()
             self._waiting_since = began
+            node = None if isinstance(self.store, Mount) else self.node
             is_acknowledged = self._write(number)
-            self._writes.append(Write(began, time.monotonic(), is_acknowledged))
+            self._writes.append(Write(began, time.monotonic(), is_acknowledged, node))
             self._waiting_since = None
             self._is_due.wait(self._pause if is_acknowledged else min(self._pause, 1))
             self._is_due.clear()

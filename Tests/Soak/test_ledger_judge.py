@@ -1,0 +1,121 @@
+"""The soak's judging of the ledger, on invented episodes."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from faults import FAULTS, overlaps
+from judge import Span, Write
+from ledger import ClosedLines, Episode, Strike, Targets, missing_faults
+
+AWAY = Strike(10, 40, "restart", [1], ["stopped"], ends_process=True)
+CUT = Strike(20, 30, "cut-off", [2], ["isolated"])
+REFUSAL = Write(21, 21.01, False, 2)
+WAIT = Write(21, 23, True, 2)
+
+
+def incident(cause="isolated", nodes=(2,), second=20, **fields):
+    detected = datetime.fromtimestamp(second, UTC).isoformat()
+    usual = {"id": 1, "state": "closed", "delay_ms": {}, "groups": []}
+    return usual | {"cause": cause, "nodes": nodes, "detected": detected} | fields
+
+
+STOPPED = incident("stopped", [1], 10)
+
+
+@pytest.mark.parametrize(
+    ("episode", "missing"),
+    [
+        (Episode([CUT], [REFUSAL], []), ["cut-off"]),
+        (Episode([CUT], [WAIT], []), ["cut-off"]),
+        (Episode([CUT], [WAIT], [incident()]), []),
+        (Episode([CUT], [WAIT], [incident("unexplained", [3])]), []),
+        (Episode([CUT], [WAIT], [incident(nodes=[3])]), ["cut-off"]),
+        (Episode([CUT], [WAIT], [incident(second=15)]), ["cut-off"]),
+        (Episode([CUT], [WAIT], [incident(second=115)], epoch=100), ["cut-off"]),
+        (Episode([CUT], [Write(21, 21.5, True, 2), Write(5, 9, False, 2)], []), []),
+        (Episode([CUT], [WAIT], [], stalls=[Span(20, 23)]), []),
+        (Episode([CUT], [REFUSAL], [], commands=[CUT]), []),
+        (Episode([CUT], [WAIT], [], commands=[CUT]), ["cut-off"]),
+        (Episode([AWAY, CUT], [WAIT], [STOPPED]), ["cut-off"]),
+        (Episode([AWAY, CUT], [WAIT], [STOPPED, incident()]), []),
+        (Episode([AWAY, CUT], [Write(21, 22, False, 1)], [incident()]), ["restart"]),
+    ],
+)
+def test_a_fault_that_clients_felt_needs_an_incident(episode, missing):
+    assert [finding.text.split()[3] for finding in missing_faults(episode)] == missing
+
+
+def lost(count, bound, **fields):
+    return incident(groups=[{"group": "cache", "to": 1, "writes_lost": count, "writes_lost_max": bound} | fields])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "change", "may_be_lag"),
+    [
+        (incident(), [incident()], None, False),
+        (incident(state="open"), [incident("silent")], None, False),
+        (incident(), [incident("silent")], "cause isolated -> silent", False),
+        (incident(), [incident(state="open")], "state closed -> open", True),
+        (incident(), [], "it is gone", True),
+        (incident(), [lost(0, 0)], "0 failovers -> 1", False),
+        (lost(0, 0), [lost(0, 0, to=3)], "to 1 -> 3", False),
+        (lost(None, 9), [lost(None, 5, space_dropped=True)], None, False),
+        (lost(None, 9), [lost(4, 4, quarantine="q-1")], None, False),
+        (lost(None, 9), [lost(10, 10)], "writes_lost of cache [0, 9] -> [10, 10]", True),
+        (lost(4, 4), [lost(None, 4)], "writes_lost of cache [4, 4] -> [0, 4]", True),
+        (lost(4, 4), [lost(0, 0)], "writes_lost of cache [4, 4] -> [0, 0]", True),
+        (
+            lost(1, 1, wal_bytes_lost=8),
+            [lost(1, 1, wal_bytes_lost=9)],
+            "wal_bytes_lost of cache [8, 8] -> [9, 9]",
+            True,
+        ),
+    ],
+)
+@pytest.mark.parametrize("is_current", [True, False])
+def test_a_closed_line_only_narrows_its_loss(before, after, change, may_be_lag, is_current):
+    lines = ClosedLines()
+    assert lines.check([before], is_current) == []
+    expected = [f"closed incident 1 has changed: {change}"] if change and (is_current or not may_be_lag) else []
+    assert [finding.text for finding in lines.check(after, is_current)] == expected
+    assert lines.check(after, is_current) == []
+
+
+@pytest.mark.parametrize(
+    ("strikes", "incidents", "misses"),
+    [
+        ([CUT], [incident()], 0),
+        ([CUT], [], 1),
+        ([CUT], [incident(), incident()], 1),
+        ([CUT], [incident("silent")], 1),
+        ([CUT], [incident(nodes=[3])], 1),
+        ([CUT], [incident("link down", [2, 3])], 1),
+        ([AWAY, CUT], [STOPPED, incident("link down", [2, 3])], 0),
+        ([AWAY, CUT], [STOPPED], 1),
+        ([Strike(20, 30, "kill-two", [3, 1], ["killed"])], [incident("killed", [1]), incident("killed", [3])], 0),
+        ([Strike(20, 30, "drain", [2], [])], [], 0),
+        ([Strike(20, 30, "drain", [2], [])], [incident()], 1),
+    ],
+)
+def test_a_fault_should_have_one_right_incident(strikes, incidents, misses):
+    targets = Targets()
+    assert len(targets.score(Episode(strikes, [], incidents))) == misses
+    assert f"{len(strikes) - misses} of {len(strikes)} faults" in targets.table()
+
+
+@pytest.mark.parametrize(
+    ("stated", "measured", "misses"), [(1700, 2000, 0), (1500, 2000, 1), (2500, 2000, 1), (0, 40, 0), (0, 60, 1)]
+)
+def test_the_delay_should_be_that_of_clients_at_living_nodes(stated, measured, misses):
+    writes = [Write(21, 21 + measured / 1000, True, 2), Write(10, 18, False, 1), Write(21, 29, True)]
+    targets = Targets()
+    assert len(targets.score(Episode([AWAY, CUT], writes, [STOPPED, incident(delay_ms={"2": stated})]))) == misses
+    assert f"{1 - misses} of 1 rounds" in targets.table()
+
+
+def test_overlapping_faults_hit_different_nodes_and_destroy_nothing():
+    assert overlaps(["restart", "deaf", "new-disk"]) == [("restart", "deaf")]
+    for first, second in overlaps(list(FAULTS)):
+        assert FAULTS[first].width + FAULTS[second].width <= 3
+        assert not FAULTS[first].destroys and not FAULTS[second].destroys
