@@ -31,7 +31,7 @@ import Testing
             ConditionSet(me: NodeID(node), run: 1), ServiceMeter(me: NodeID(node), run: 1), FactSet()
         )
         conditions.notice(Symptom(.killed, of: NodeID(3), run: start), now: self.reading(start))
-        meter.out(.default, for: [NodeID(3)], term: start, now: self.reading(start))
+        meter.out(.default, for: [], after: (NodeID(3), start), now: self.reading(start))
         meter.refused(in: .default, for: [], now: self.reading(start))
         meter.served(.default, term: start + 1, now: self.reading(start + seconds).instant)
         for now in [self.reading(start + seconds), self.reading(start + seconds + 1)] {
@@ -93,7 +93,7 @@ import Testing
         }
         end(at: 50)
         #expect(meter.groups.isEmpty)
-        meter.out(.default, for: [NodeID(2)], term: 1, unnoticed: .seconds(10), now: self.reading(100))
+        meter.out(.default, for: [], after: (NodeID(2), 1), unnoticed: .seconds(10), now: self.reading(100))
         end(at: 101)
         #expect(
             meter.takeNews(now: self.reading(101).instant).map { [$0.longestWait, $0.refused] } == [[.seconds(11), 1]])

@@ -36,6 +36,11 @@ def test_a_failover_appears_and_the_page_outlives_its_node(cluster, page):
     page.get_by_role("button").click()
     assert "Detection, T_r" in eventually("the copied text", lambda: page.evaluate("navigator.clipboard.readText()"))
     check_layout(page, "incident", page.errors)
+    page.get_by_role("link", name="Spaces", exact=True).click()
+    page.get_by_role("link", name="default", exact=True).click()
+    expect(headline).to_have_text("default is available.")
+    expect(page.locator("tr", has_text=f"{leader} →").first).to_contain_text("nothing lost")
+    check_layout(page, "space", page.errors)
     assert len(loads) == 1
     assert all(url.startswith("http://127.0.0.1:") for url in requests)
     assert "secret" not in json.dumps(cluster.overview()) + cluster.get("/metrics")[1]

@@ -1,4 +1,5 @@
 import AdminAPI
+import Catalog
 import Testing
 
 @testable import Console

@@ -44,7 +44,7 @@ import Testing
             """
         var injection = DrillResult.Injection(
             fault: .isolate, description: "", targets: [2], nodes: [], injected: "2026-01-01T00:00:01.000Z")
-        injection.compare(with: LedgerEntry.list(Array(json.utf8)))
+        injection.compare(with: LedgerEntry.list(Array(json.utf8))!)
         #expect((injection.failure == nil) == matches)
         #expect(injection.time_error_ms == (matches ? 70 : nil))
     }

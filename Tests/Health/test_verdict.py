@@ -8,9 +8,13 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 from urllib.request import urlopen
 
 import pytest
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from harness.nodes import HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.testing import BINARY, PORT, run, space
@@ -157,3 +161,31 @@ def test_dropping_a_space_does_not_turn_an_unknown_loss_into_none(cluster):
     eventually("the drop", lambda: failovers()[-1].get("space_dropped"))
     assert failovers()[-1]["writes_lost"] is None
     assert "nothing lost" not in cluster.say("incidents").splitlines()[-1]
+
+
+def test_an_outage_and_its_refusals_are_in_the_availability(cluster):
+    cluster.start(*NODES)
+    number = space(cluster, "create carts --strategy in-sync --min-copies 3")["number"]
+    carts = redis.Redis(HOST, cluster.port(1, "redis"), db=number, retry=Retry(NoBackoff(), 0))
+    eventually("a write", lambda: carts.set("key", 1))
+
+    def day():
+        return cluster.ask("space", "show", "carts")["space"]["availability"]["last_day"]
+
+    def killed():
+        return [each for each in cluster.ask("incidents")["incidents"] if each["cause"] == "killed"]
+
+    began = time.monotonic()
+    cluster.kill(3)
+    eventually("the outage, although no client asks", lambda: day()["seconds_without_service"] >= 2)
+    for _ in range(5):
+        with pytest.raises(redis.ResponseError):
+            carts.set("key", 2)
+    cluster.start(3)
+    eventually("its end", lambda: [each["state"] for each in killed()] == ["closed"])
+    assert killed()[0]["refused_requests"] == 5
+    assert 2 <= killed()[0]["recovery_ms"][1] / 1000 <= time.monotonic() - began
+    assert day()["refused_requests"] >= 5
+    assert day()["seconds_unmeasured"] > 80_000
+    metric = f'kintsugi_space_refused_requests{{space="carts",period="month"}} {day()["refused_requests"]}'
+    eventually("the metric", lambda: metric in page(cluster, "/metrics"))

@@ -28,6 +28,7 @@ def test_a_primary_that_takes_no_login_is_replaced(cluster, shop):
         assert shop.roles()[0] != a
     eventually("the incident", lambda: [i["state"] for i in incidents(cluster, a)][-1:] == ["closed"])
     assert (shop.failovers()[-1]["from"], shop.failovers()[-1]["writes_lost"]) == (a, 0)
+    assert shop.failovers()[-1]["delay_ms"][str(b)] > 3000
 
 
 def test_the_only_copy_is_restarted_if_it_hangs(create):

@@ -35,8 +35,9 @@ extension Failover {
     private static let smallestCommitRecord: UInt64 = 32
 
     package mutating func note(_ wal: WALLoss) {
-        let most = max(1, (wal.bytes ?? wal.maxBytes) / Self.smallestCommitRecord)
-        self.loss = (wal.bytes == 0 ? 0 : wal.commits).map { .exactly($0) } ?? .atMost(most)
+        let most = max(1, min(wal.bytes ?? .max, wal.maxBytes) / Self.smallestCommitRecord)
+        // Commits beyond the bound were still waiting for their replies.
+        self.loss = (wal.bytes == 0 ? 0 : wal.commits).map { .exactly(min($0, most)) } ?? .atMost(most)
         (self.maxWALBytes, self.walBytes) = (wal.maxBytes, wal.bytes)
     }
 }

@@ -51,16 +51,15 @@ struct IncidentMetrics {
         if let oldest = ledger.first?.id { self.counted = self.counted.filter { $0.key >= oldest } }
     }
 
-    /// A loss counts if its incident lasted into this process's time, or if this process has seen it uncounted.
     private mutating func countLosses(_ ledger: [LedgerEntry]) {
         var counts: [String: Int] = [:]
-        for entry in ledger {
-            for failover in entry.groups where !failover.loss.isNone {
+        for entry in ledger where entry.closed ?? self.start >= self.start {
+for failover in entry.groups where !failover.loss.isNone {
                 let (key, count) = (
                     "\(failover.group) \(failover.era ?? 0) \(failover.term)", Int(clamping: failover.loss.count ?? 0)
                 )
                 let known =
-                    counts[key] ?? self.countedLosses[key] ?? (entry.closed ?? self.start >= self.start ? 0 : count)
+                    counts[key] ?? self.countedLosses[key] ?? 0
                 self.writesLost += max(0, count - known)
                 counts[key] = max(known, count)
             }

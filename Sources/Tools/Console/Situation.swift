@@ -105,14 +105,14 @@ struct Situation {
         if let last = self.incidents.last(where: { loss == .unknown ? $0.loss == .unknown : !$0.lastingLoss.isNone }) {
             let title =
                 loss.quantity.prefix(1).uppercased() + loss.quantity.dropFirst()
-                + (loss == .unknown ? "" : loss.bound == 1 ? " write" : " writes")
+                + (loss.bound >= WriteLoss.unknown.bound ? "" : loss.bound == 1 ? " write" : " writes")
             return switch loss {
             case .unknown:
                 Answer(title: title, detail: "The cluster continued from older disks in incident \(last.id).")
             case .atMost:
                 Answer(
                     title: title,
-                    detail: "A primary-backup space failed over. Only its former primary's disk can give the count.")
+                    detail: "A space failed over. Only the disks of its absent copies can give the count.")
             case .exactly:
                 Answer(
                     title: title, detail: "Most recently in incident \(last.id). Check the quarantine.",

@@ -25,7 +25,9 @@ struct Attribution {
         if interruption.filing.isClosed { return self.nearest(blamed, to: interruption.time) }
 
         let ownCut = blamed.filter { $0.clue.isOfNetwork && isAway($0) && $0.clue.observer == interruption.observer }
-        for leads in [ownCut, blamed.filter { isAway($0) || isNew($0) }] where !leads.isEmpty {
+        let isShortage = interruption.outage != nil && interruption.blamed.count > 1
+        for leads in [ownCut, blamed.filter { isAway($0) || isNew($0) || isShortage && $0.clue.cause.isOfDisk }]
+        where !leads.isEmpty {
             return self.nearest(leads, to: interruption.time)
         }
         // A handover that merely falls into another node's fault is no part of it.

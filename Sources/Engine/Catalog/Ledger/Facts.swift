@@ -141,6 +141,8 @@ package struct Failover: Fact {
     /// The space's, at that time.
     package var name = ""
     package var loss = WriteLoss.exactly(0)
+    /// It comes from the record of another program, with its loss.
+    package var isSupervised = false
     /// For PostgreSQL, if WAL may have been lost.
     var maxWALBytes: UInt64?
     var walBytes: UInt64?
@@ -154,7 +156,7 @@ package struct Failover: Fact {
         if self.from == Self.nobody { self.from = other.from }
         if self.to == Self.nobody { self.to = other.to }
         self.isAwaited = self.isAwaited && other.isAwaited
-        guard other.maxWALBytes != nil, other.walBytes ?? 0 >= self.walBytes ?? 0 else { return }
+        guard other.isSupervised, other.walBytes ?? 0 >= self.walBytes ?? 0 else { return }
         self.loss.learn(other.loss)
         (self.maxWALBytes, self.walBytes) = (self.maxWALBytes ?? other.maxWALBytes, other.walBytes ?? self.walBytes)
     }

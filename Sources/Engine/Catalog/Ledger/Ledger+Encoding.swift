@@ -117,6 +117,7 @@ extension Failover: LedgerCoded {
         coder.code(&self.to)
         coder.code(&self.name)
         coder.code(&self.loss)
+        coder.code(&self.isSupervised)
         coder.code(&self.maxWALBytes)
         coder.code(&self.walBytes)
         coder.code(&self.isAwaited)

@@ -5,7 +5,7 @@ package struct ServiceMeter: Sendable {
     private struct Open {
         var fact: ServiceInterruption
         let began: Instant
-        /// For how long the outage may have gone unnoticed.
+        /// For how long the space may have been out of service before.
         var unnoticed: Nanoseconds = 0
         var reportAfter = Instant(nanoseconds: 0)
 
@@ -36,21 +36,30 @@ package struct ServiceMeter: Sendable {
         self.open.values.contains { $0.fact.outage != nil && $0.fact.blamed.contains(node) }
     }
 
-    /// - Parameter term: of the last leader that served.
+    /// A lasting outage continues as another interruption when it comes to wait for other nodes.
+    ///
+    /// - Parameters:
+    ///   - nodes: empty if it lacks only a leader.
+    ///   - last: who served before.
     package mutating func out(
-        _ group: GroupID, for nodes: [NodeID], term: Term, isPlanned: Bool = false, unnoticed: Nanoseconds = 0,
-        now: Reading
+        _ group: GroupID, for nodes: [NodeID], after last: (leader: NodeID, term: Term)?, isPlanned: Bool = false,
+        unnoticed: Nanoseconds = 0, now: Reading
     ) {
-        if !self.isOut(group) {
+        if self.isOut(group) { self.open[group]!.extend(to: now.instant) }
+        let before = self.isOut(group) ? self.open[group] : nil
+        if before.map({
+            $0.fact.length >= ServiceInterruption.threshold && !nodes.isEmpty && Set(nodes) != Set($0.fact.blamed)
+        }) ?? true {
             var open = self.begin(group, at: now.instant, now: now)
-            (open.fact.termBefore, open.fact.isPlanned, open.unnoticed) = (term, isPlanned, unnoticed)
+            (open.fact.termBefore, open.fact.isPlanned, open.fact.outage) = (last?.term ?? 0, isPlanned, 0)
+            open.unnoticed = before.map { $0.unnoticed + $0.fact.length } ?? unnoticed
+            if nodes.isEmpty, let last { open.fact.blamed = [last.leader] }
             self.open[group] = open
         }
         for node in nodes where !self.open[group]!.fact.blamed.contains(node) {
             self.open[group]!.fact.blamed.append(node)
             self.open[group]!.reportAfter = now.instant
         }
-        self.open[group]!.extend(to: now.instant)
     }
 
     package mutating func served(_ group: GroupID, term: Term, now: Instant) {

@@ -36,7 +36,7 @@ extension ServiceMeter {
             return self.served(group, term: space.term, now: now.instant)
         }
         self.out(
-            group, for: space.awaited.isEmpty ? [primary] : space.awaited, term: space.term, isPlanned: space.isPlanned,
+            group, for: space.awaited, after: (primary, space.term), isPlanned: space.isPlanned,
             unnoticed: max(space.stuckFor, silence), now: now)
     }
 }

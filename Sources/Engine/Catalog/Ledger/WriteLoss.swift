@@ -6,6 +6,9 @@ package enum WriteLoss: Hashable, Sendable {
     /// Neither the number nor a bound will ever be known.
     case unknown
 
+    /// No bound is known so far.
+    package static let uncounted = WriteLoss.atMost(WriteLoss.unknown.bound)
+
     package var count: UInt64? { if case .exactly(let count) = self { count } else { nil } }
 
     package var bound: UInt64 {
@@ -22,7 +25,7 @@ package enum WriteLoss: Hashable, Sendable {
     package var quantity: String {
         switch self {
         case .exactly(let count): "\(count)"
-        case .atMost(let count): count < Self.unknown.bound ? "up to \(count)" : "not recorded"
+        case .atMost(let count): count < Self.unknown.bound ? "up to \(count)" : "not counted"
         case .unknown: "unknown"
         }
     }

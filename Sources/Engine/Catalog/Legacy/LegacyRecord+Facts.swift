@@ -98,7 +98,7 @@ extension CatalogMachine {
         }
         // A change of strategy waits until all is accounted for, and a drop does not.
         return counted == nil && self.spaces.hasDropped(change.group)
-            ? .atMost(WriteLoss.unknown.bound) : .exactly(counted ?? 0)
+            ? .uncounted : .exactly(counted ?? 0)
     }
 
     /// Only PostgreSQL's can have one and still be reported, and only a loss would then count twice.

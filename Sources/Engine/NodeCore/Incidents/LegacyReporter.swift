@@ -15,14 +15,10 @@ struct LegacyReporter {
     /// The records that the catalog lacks. What is done with leaves the outbox.
     mutating func records(from outbox: inout FactSet, for catalog: CatalogMachine, now: WallTime) -> [LegacyRecord] {
         guard outbox.count > 0 else { return [] }
+        let unknown = outbox.conditions.all.filter { catalog.ledger.facts.conditions[$0.key] == nil }
         self.isLegacy = Dictionary(
-            uniqueKeysWithValues: outbox.conditions.all.map {
-                (
-                    $0.key,
-                    self.isLegacy[$0.key]
-                        ?? (!catalog.takesFacts
-                            || catalog.ledger.facts.conditions[$0.key] == nil && catalog.hasLegacyRecord(of: $0))
-                )
+            uniqueKeysWithValues: unknown.map {
+                ($0.key, self.isLegacy[$0.key] ?? (!catalog.takesFacts || catalog.hasLegacyRecord(of: $0)))
             })
         guard !catalog.takesFacts || self.isLegacy.values.contains(true) else { return [] }
         var own = Ledger()

@@ -87,7 +87,6 @@ package final class ServiceWatch: CorePart {
 
     private func followService(at entrance: Entrance) {
         let last = entrance.lastServed
-        let leader = last.map { [$0.leader] } ?? []
         if let lacking = self.outages.nodesLacking(at: entrance) {
             guard
                 last != nil || !lacking.isEmpty
@@ -96,13 +95,13 @@ package final class ServiceWatch: CorePart {
                 return
             }
             return self.meter.out(
-                entrance.id, for: lacking.isEmpty ? leader : lacking, term: last?.term ?? 0,
+                entrance.id, for: lacking, after: last,
                 isPlanned: self.outages.outage.isFenced, now: self.book.reading)
         }
         guard let served = entrance.servedBy else { return }
         // A handover can fall between two looks.
         if let last, last.term != served.term, !self.meter.isOut(entrance.id) {
-            self.meter.out(entrance.id, for: leader, term: last.term, now: self.book.reading)
+            self.meter.out(entrance.id, for: [], after: last, now: self.book.reading)
         }
         entrance.lastServed = served
         self.meter.served(entrance.id, term: served.term, now: self.now)

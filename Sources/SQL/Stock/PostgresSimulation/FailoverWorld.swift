@@ -48,7 +48,7 @@ package struct FailoverWorld {
     /// The longest history that the continuous archive has taken.
     var archived: [ModelRecord] = []
     var lastID = 0
-    var ledger = ModelLedger()
+    let ledger = ModelLedger()
     var hasDamagedWAL = false
     var hasOpenSavepoints = false
     /// More faults than the model covers: acknowledged commits may go, but not unreported.
@@ -88,8 +88,7 @@ package struct FailoverWorld {
         try self.settle()
         try self.runSicknesses()
         if self.hasUpgrades { try self.runUpgrades() }
-        var ledger = self.ledger
-        if let flaw = ledger.checkEnd(self) { throw Violation(description: flaw) }
+        if let flaw = self.ledger.checkEnd(self) { throw Violation(description: flaw) }
     }
 
     /// Until the space serves, and all its copies count.
@@ -112,9 +111,7 @@ package struct FailoverWorld {
     }
 
     mutating func step() throws(Violation) {
-        var ledger = self.ledger
-        if let flaw = ledger.follow(self) { throw Violation(description: flaw) }
-        self.ledger = ledger
+        if let flaw = self.ledger.follow(self) { throw Violation(description: flaw) }
         self.now = self.now + .milliseconds(5)
         let node = Int(self.random.below(UInt64(self.copies.count)))
         guard self.copies[node].isUp else { return }

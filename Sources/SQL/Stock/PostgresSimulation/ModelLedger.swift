@@ -3,12 +3,12 @@ import PostgresFailover
 import Replication
 
 /// The real ledger, kept by an observer of the record that never fails, and compared with what the model knows.
-struct ModelLedger {
+final class ModelLedger {
     private static let observer = NodeID(99)
 
     private var ledger = Ledger()
-    private var conditions = ConditionSet(me: Self.observer, run: 1)
-    private var meter = ServiceMeter(me: Self.observer, run: 1)
+    private var conditions = ConditionSet(me: ModelLedger.observer, run: 1)
+    private var meter = ServiceMeter(me: ModelLedger.observer, run: 1)
     private var space = SupervisedSpace()
     private var seen: (revision: Int, available: [Int]) = (0, [])
     private var reviewedAt = Instant(nanoseconds: 0)
@@ -18,7 +18,7 @@ struct ModelLedger {
     private var vacantSince: Instant?
     private var vacancies: [(start: Instant, length: Nanoseconds)] = []
 
-    mutating func heard(_ history: [ModelRecord], in term: Int) {
+    func heard(_ history: [ModelRecord], in term: Int) {
         guard let at = self.services.lastIndex(where: { $0.term == term }),
             history.count > self.services[at].heard.count
         else { return }
@@ -26,7 +26,7 @@ struct ModelLedger {
     }
 
     /// After each step. Returns what is wrong.
-    mutating func follow(_ world: FailoverWorld) -> String? {
+    func follow(_ world: FailoverWorld) -> String? {
         let now = Reading(world.now, wall: WallTime(nanoseconds: world.now.nanoseconds))
         let isDue = world.now - self.reviewedAt >= .milliseconds(250)
         guard isDue || self.seen.revision != world.record.revision else { return nil }
@@ -34,6 +34,12 @@ struct ModelLedger {
         var facts = FactSet()
         if self.seen != (record.revision, available) {
             let before = self.space.failovers
+            // A record of the model has one byte, and PostgreSQL's smallest commit 32.
+            var record = record
+            for at in record.losses.indices {
+                record.losses[at].maxBytes *= 32
+                record.losses[at].bytes? *= 32
+            }
             (self.seen, self.space) = (
                 (record.revision, available), record.supervised(as: .default, available: available) { _ in "" }
             )
@@ -48,6 +54,7 @@ struct ModelLedger {
             self.reviewedAt = world.now
             self.survey(world, into: &facts, now: now)
         }
+        guard facts.count > 0 else { return nil }
         let before = self.ledger
         self.ledger.take(Ledger.Report(of: Self.observer, seen: 0, facts), at: now.wall) { _ in "" }
         guard self.ledger.revision != before.revision else { return nil }
@@ -58,7 +65,7 @@ struct ModelLedger {
         return world.hasDamagedWAL ? nil : self.ledger.contradiction(of: before)
     }
 
-    private mutating func noteService(_ record: FailoverRecord, now: Reading) {
+    private func noteService(_ record: FailoverRecord, now: Reading) {
         guard record.phase == .serving else {
             if !self.services.isEmpty { self.vacantSince = self.vacantSince ?? now.instant }
             return
@@ -69,7 +76,7 @@ struct ModelLedger {
         self.meter.relayed(in: .default, since: start, until: now.instant, hasFailed: false, now: now)
     }
 
-    private mutating func survey(_ world: FailoverWorld, into facts: inout FactSet, now: Reading) {
+    private func survey(_ world: FailoverWorld, into facts: inout FactSet, now: Reading) {
         let wrong: [Symptom] = world.copies.indices.compactMap { node in
             let cause: Incident.Cause? =
                 !world.copies[node].isUp
@@ -89,7 +96,7 @@ struct ModelLedger {
     }
 
     /// In full service. Returns what is wrong.
-    mutating func checkEnd(_ settled: FailoverWorld) -> String? {
+    func checkEnd(_ settled: FailoverWorld) -> String? {
         var world = settled
         for _ in 0..<4 {
             world.now = world.now + ConditionSet.calm
@@ -97,10 +104,18 @@ struct ModelLedger {
         }
         if let omission = self.ledger.omission { return omission }
         for (start, length) in self.vacancies {
-            let fact = self.ledger.facts.interruptions.all.last { $0.time.nanoseconds <= start.nanoseconds }
-            let line = self.ledger.closed.first { $0.id == fact?.filing.incident }
-            guard let fact, min(fact.outage ?? 0, fact.longestWait, line?.recovery ?? .max) >= length else {
-                return "no primary for \(length) ns from \(start), but the ledger has \(fact as Any)"
+            let facts = self.ledger.facts.interruptions.all.filter {
+                $0.time.nanoseconds <= (start + length).nanoseconds
+                    && $0.time.nanoseconds + $0.length >= start.nanoseconds
+            }
+            let isTimed = facts.allSatisfy { fact in
+                self.ledger.closed.first { $0.id == fact.filing.incident }.map { $0.recovery ?? 0 >= fact.outage ?? 0 }
+                    ?? true
+            }
+            guard isTimed, facts.compactMap(\.outage).reduce(0, +) >= length,
+                facts.contains(where: { $0.longestWait >= length })
+            else {
+                return "no primary for \(length) ns from \(start), but the ledger has\(self.ledger.story)"
             }
         }
         // The record names the ends of terms only once all nodes know them.
@@ -118,9 +133,9 @@ struct ModelLedger {
             }
             lost.formUnion(ended.heard.filter { $0.kind == .commit && !kept.contains($0.id) }.map(\.id))
         }
-        // A record of the model has one byte, so bounds in bytes say nothing here.
+
         let admitted = self.ledger.failovers(of: .default).map(\.loss).reduce(.exactly(0), +)
-        return lost.count <= admitted.count ?? .max
+        return lost.count <= admitted.bound
             ? nil : "\(lost.count) commits are lost; \(admitted.text)\(self.ledger.story)"
     }
 }

@@ -33,6 +33,12 @@ final class LedgerCheck: WorldPart {
                 self.factsSince.map { self.now - $0 > .seconds(1) } == true
                 && self.leaders.keys.contains { $0.group == group && $0.term < term }
             self.leaders[Failover.Key(group: group, term: term)] = (node.member.node, self.now, isOwed)
+            // If all nodes die at once, a checkpoint may have taken the term from the logs before any file has it.
+            self.after(.seconds(1)) { [lives = self.nodes.map(\.life)] in
+                if self.nodes.allSatisfy({ $0.life != lives[$0.index] || !$0.isRunning }) {
+                    self.leaders[Failover.Key(group: group, term: term)]?.isOwed = false
+                }
+            }
         }
         let ledger = core.ledger
         guard ledger.since != nil else { return }
@@ -130,7 +136,10 @@ final class LedgerCheck: WorldPart {
             let keys =
                 node.notedFacts.conditions.all.filter { !core.hasLegacyRecord(of: $0) }.map(\.key)
                 + node.notedFacts.interruptions.all.map(\.key)
-            let lacking = keys.filter { ledger.facts.conditions[$0] == nil && ledger.facts.interruptions[$0] == nil }
+            let lacking = keys.filter {
+                $0.time.nanoseconds > ledger.since!.nanoseconds + .seconds(1) && ledger.facts.conditions[$0] == nil
+                    && ledger.facts.interruptions[$0] == nil
+            }
             try require(lacking.isEmpty, .factsKept, "node \(node.number) had written down \(lacking)")
         }
         let lostDisks = ledger.closed.count { $0.cause == .diskLost }

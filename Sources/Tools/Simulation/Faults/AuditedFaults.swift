@@ -78,7 +78,8 @@ final class AuditedFaults: WorldPart {
                 new.contains { $0.cause == fault.cause && $0.nodes == fault.nodes && $0.state == .closed }
             }
         if let flaw = isListed
-            ? self.wrongFigure(of: new[0], onset) : "should be \(expected.map { "\($0.cause) \($0.nodes)" })"
+            ? self.wrongFigure(of: new.max { $0.recovery ?? .max < $1.recovery ?? .max }!, onset)
+            : "should be \(expected.map { "\($0.cause) \($0.nodes)" })"
         {
             let lines = new.map { "\($0.cause) \($0.nodes) \($0.state)" }
             throw Violation(.faultsRecorded, "\(onset.fault) is \(lines), and \(flaw)\(core.ledger.story)")
