@@ -35,8 +35,8 @@ package final class CacheMachine {
     private(set) var expiringBytes = 0
     /// Bytes of contents beyond which no command may grow them: of the entry that is applied.
     package var contentLimit = Int.max
-    /// Sum over all keys of the hash of what is known of each: equal states, equal digests. O(1).
-    package private(set) var digest = Hash128.zero
+    /// Nil until `digest` is first asked for, which no node does.
+    var runningDigest: Hash128?
     var expiries: ExpiryIndex
     /// Of the command under way: its arguments, without the name.
     var arguments: [UnsafeRawBufferPointer] = []
@@ -504,7 +504,7 @@ package final class CacheMachine {
         self.expiringHashes = 0
         self.contentBytes = 0
         self.expiringBytes = 0
-        self.digest = .zero
+        self.runningDigest? = .zero
         self.drafts = Drafts()
     }
 
@@ -534,14 +534,14 @@ package final class CacheMachine {
         }
         self.contentBytes += record.size
         guard self.makesDraft(record.form, valueLength: record.valueLength) else {
-            return self.add(self.digest(of: record, in: shard))
+            return self.noteInDigest(record, in: shard, isAdded: true)
         }
         if self.drafts.isFull { self.digestDrafts() }
         self.drafts.insert(record, in: shard)
     }
 
     func digestDrafts() {
-        for (record, shard) in self.drafts.takeAll() { self.add(self.digest(of: record, in: shard)) }
+        for (record, shard) in self.drafts.takeAll() { self.noteInDigest(record, in: shard, isAdded: true) }
     }
 
     func forget(_ record: Record, in shard: Int) {
@@ -556,30 +556,7 @@ package final class CacheMachine {
         }
         self.contentBytes -= record.size
         self.waiveRewriting(record)
-        if !self.drafts.remove(record) { self.subtract(self.digest(of: record, in: shard)) }
-    }
-
-    /// Of a value of many elements only when it changed last: its elements are compared at checkpoints.
-    private func digest(of record: Record, in shard: Int) -> Hash128 {
-        self.budget -= record.keyLength + record.valueLength
-        var hasher = SipHasher128(key: self.digestKey)
-        hasher.combine(record.key)
-        if record.form.treeCount == 0 { hasher.combine(record.value) }
-        hasher.combine(record.expiry.map { $0 &+ 1 } ?? 0)
-        hasher.combine(record.modified << 4 | UInt64(record.form.rawValue))
-        // The same key in two databases is two things.
-        if shard >= self.shardCount { hasher.combine(UInt64(self.area(of: shard))) }
-        return hasher.finalize()
-    }
-
-    private func add(_ hash: Hash128) {
-        let (low, carry) = self.digest.low.addingReportingOverflow(hash.low)
-        self.digest = Hash128(low: low, high: self.digest.high &+ hash.high &+ (carry ? 1 : 0))
-    }
-
-    private func subtract(_ hash: Hash128) {
-        let (low, borrow) = self.digest.low.subtractingReportingOverflow(hash.low)
-        self.digest = Hash128(low: low, high: self.digest.high &- hash.high &- (borrow ? 1 : 0))
+        if !self.drafts.remove(record) { self.noteInDigest(record, in: shard, isAdded: false) }
     }
 
     /// Puts a record back as it was, from a checkpoint.
