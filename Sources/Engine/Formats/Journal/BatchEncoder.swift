@@ -5,13 +5,12 @@ package import Replication
 /// say who the members are stand there again too: nobody can vote without them.
 package struct BatchEncoder {
     private var headers: [UInt8] = []
-    private var groups: [UInt8] = []
     private var payloads: [UInt8] = []
     /// Payloads that stand in the second copy too.
     private var kept: [UInt8] = []
-    private var copy: [UInt8] = []
-
-    private static let zeros = [UInt8](repeating: 0, count: JournalFormat.blockPayload)
+    /// What both copies begin with.
+    private var head: [UInt8] = []
+    private var lastSeed: (identity: JournalIdentity, generation: UInt64, value: UInt32)?
 
     package init() {}
 
@@ -72,18 +71,22 @@ package struct BatchEncoder {
         firstBlock: Int, segmentBlocks: Int = 0, groups: Int = 0, namesBatchBefore: Bool = false,
         into out: inout [UInt8]
     ) {
-        let seed = identity.seed(generation: generation)
+        if self.lastSeed?.generation != generation || self.lastSeed?.identity != identity {
+            self.lastSeed = (identity, generation, identity.seed(generation: generation))
+        }
+        let seed = self.lastSeed!.value
         self.headers.removeAll(keepingCapacity: true)
         self.payloads.removeAll(keepingCapacity: true)
-        self.kept.removeAll(keepingCapacity: true)
+        if !self.kept.isEmpty { self.kept.removeAll(keepingCapacity: true) }
         let recordStart = JournalFormat.batchHeaderBytes + ends.count * JournalFormat.batchGroupBytes
         for record in records { self.append(record, seed: seed) }
         let headerBytes = recordStart + self.headers.count
         let primary = JournalFormat.blocks(headerBytes + self.payloads.count)
         let copies = JournalFormat.blocks(headerBytes + self.kept.count)
 
-        var area: [UInt8] = []
-        area.reserveCapacity(headerBytes + self.payloads.count)
+        var area = exchange(&self.head, with: [])
+        defer { self.head = area }
+        area.removeAll(keepingCapacity: true)
         area.appendFields {
             $0.put(UInt32(0))  // checksum, below
             $0.put(JournalFormat.batchMagic)
@@ -113,38 +116,42 @@ package struct BatchEncoder {
         area.replace(at: 0, littleEndian: CRC32C.of(area[4...], seed: seed))
         area.append(contentsOf: self.headers)
 
-        self.copy.removeAll(keepingCapacity: true)
-        self.copy.append(contentsOf: area)
-        self.copy.append(contentsOf: self.kept)
-        area.append(contentsOf: self.payloads)
-        Self.frame(
-            area, isCopy: false, seed: seed, generation: generation, sequence: sequence, firstBlock: firstBlock,
-            into: &out)
-        Self.frame(
-            self.copy, isCopy: true, seed: seed, generation: generation, sequence: sequence,
-            firstBlock: firstBlock + primary, into: &out)
+        let start = out.count
+        let length = (primary + copies) * JournalFormat.blockBytes
+        if start == 0 {
+            out = [UInt8](repeating: 0, count: length)
+        } else {
+            out += [UInt8](repeating: 0, count: length)
+        }
+        out.withUnsafeMutableBytes { [payloads, kept] all in
+            let blocks = UnsafeMutableRawBufferPointer(rebasing: all[start...])
+            let second = primary * JournalFormat.blockPayload
+            Self.spread(area, from: 0, over: blocks)
+            Self.spread(payloads, from: headerBytes, over: blocks)
+            Self.spread(area, from: second, over: blocks)
+            Self.spread(kept, from: second + headerBytes, over: blocks)
+            for block in 0..<primary + copies {
+                var position = block < primary ? UInt32(block) : UInt32(block - primary) | JournalFormat.copyBit
+                if block == primary + copies - 1 { position |= JournalFormat.lastBit }
+                BlockFrame(
+                    generation: generation, block: UInt32(firstBlock + block), position: position, sequence: sequence
+                ).write(around: block, of: blocks, seed: seed)
+            }
+        }
     }
 
-    private static func frame(
-        _ stream: [UInt8], isCopy: Bool, seed: UInt32, generation: UInt64, sequence: UInt64, firstBlock: Int,
-        into out: inout [UInt8]
-    ) {
-        var offset = 0
-        var ordinal: UInt32 = 0
-        while offset < stream.count {
-            let count = min(JournalFormat.blockPayload, stream.count - offset)
-            var position = ordinal
-            if isCopy { position |= JournalFormat.copyBit }
-            if isCopy, offset + count == stream.count { position |= JournalFormat.lastBit }
-            let frame = BlockFrame(
-                generation: generation, block: UInt32(firstBlock) + ordinal, position: position, sequence: sequence
-            ).encoded(seed: seed)
-            out.append(contentsOf: frame)
-            out.append(contentsOf: stream[offset..<offset + count])
-            out.append(contentsOf: Self.zeros[count...])
-            out.append(contentsOf: frame)
-            offset += count
-            ordinal += 1
+    /// - Parameter offset: counts only the bytes between the frames.
+    private static func spread(_ bytes: [UInt8], from offset: Int, over blocks: UnsafeMutableRawBufferPointer) {
+        bytes.withUnsafeBytes { bytes in
+            var done = 0
+            while done < bytes.count {
+                let (block, within) = (offset + done).quotientAndRemainder(dividingBy: JournalFormat.blockPayload)
+                let count = min(bytes.count - done, JournalFormat.blockPayload - within)
+                let place = block * JournalFormat.blockBytes + JournalFormat.frameBytes + within
+                precondition(place + count <= blocks.count)
+                (blocks.baseAddress! + place).copyMemory(from: bytes.baseAddress! + done, byteCount: count)
+                done += count
+            }
         }
     }
 

@@ -227,8 +227,7 @@ package struct JournalPipeline: Sendable {
     // MARK: Outputs
 
     package mutating func takeEvents() -> [Event] {
-        defer { self.events.removeAll(keepingCapacity: true) }
-        return self.events
+        exchange(&self.events, with: [])
     }
 
     /// Free files beyond what is used. To be asked for after a write that is durable; the caller deletes them.

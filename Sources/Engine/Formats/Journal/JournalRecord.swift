@@ -114,14 +114,12 @@ package enum JournalFormat {
     /// of zeros is damage, and not one that was never written.
     package static func blank(blocks: Range<Int>, identity: JournalIdentity) -> [UInt8] {
         let seed = identity.seed(generation: 0)
-        let zeros = [UInt8](repeating: 0, count: Self.blockPayload)
-        var out: [UInt8] = []
-        out.reserveCapacity(blocks.count * Self.blockBytes)
-        for block in blocks {
-            let frame = BlockFrame(generation: 0, block: UInt32(block), position: 0, sequence: 0).encoded(seed: seed)
-            out.append(contentsOf: frame)
-            out.append(contentsOf: zeros)
-            out.append(contentsOf: frame)
+        var out = [UInt8](repeating: 0, count: blocks.count * Self.blockBytes)
+        out.withUnsafeMutableBytes { bytes in
+            for (place, block) in blocks.enumerated() {
+                BlockFrame(generation: 0, block: UInt32(block), position: 0, sequence: 0).write(
+                    around: place, of: bytes, seed: seed)
+            }
         }
         return out
     }
@@ -175,18 +173,20 @@ struct BlockFrame: Equatable {
     var isLast: Bool { self.position & JournalFormat.lastBit != 0 }
     var ordinal: Int { Int(self.position & ~(JournalFormat.copyBit | JournalFormat.lastBit)) }
 
-    func encoded(seed: UInt32) -> [UInt8] {
-        var out: [UInt8] = []
-        out.appendFields {
-            $0.put(UInt32(0))
-            $0.put(self.block)
-            $0.put(self.generation)
-            $0.put(self.sequence)
-            $0.put(self.position)
-            $0.put(UInt32(0))
-        }
-        out.replace(at: 0, littleEndian: CRC32C.of(out[4...], seed: seed))
-        return out
+    /// At both ends of that one of the blocks.
+    func write(around place: Int, of blocks: UnsafeMutableRawBufferPointer, seed: UInt32) {
+        precondition(place >= 0 && (place + 1) * JournalFormat.blockBytes <= blocks.count)
+        let start = blocks.baseAddress! + place * JournalFormat.blockBytes
+        var fields = FieldWriter(UnsafeMutableRawBufferPointer(start: start + 4, count: FieldWriter.capacity))
+        fields.put(self.block)
+        fields.put(self.generation)
+        fields.put(self.sequence)
+        fields.put(self.position)
+        fields.put(UInt32(0))
+        let checksum = CRC32C.of(UnsafeRawBufferPointer(start: start + 4, count: fields.count), seed: seed)
+        start.storeBytes(of: checksum.littleEndian, as: UInt32.self)
+        (start + JournalFormat.blockBytes - JournalFormat.frameBytes).copyMemory(
+            from: start, byteCount: JournalFormat.frameBytes)
     }
 
     init(generation: UInt64, block: UInt32, position: UInt32, sequence: UInt64) {

@@ -204,9 +204,11 @@ package struct JournalWriter: Sendable {
             self.free.insert(contentsOf: self.spent, at: 0)
             self.spent.removeAll()
         }
+        var reused = self.undo.take()?.groups ?? []
+        reused.removeAll(keepingCapacity: true)
         self.undo = Undo(
-            nextSequence: self.nextSequence, segments: self.segments, free: self.free, discarded: self.discarded)
-        self.undo!.groups.reserveCapacity(min(records.count, self.groups.count))
+            nextSequence: self.nextSequence, segments: self.segments, free: self.free, discarded: self.discarded,
+            groups: exchange(&reused, with: []))
         let groupBound = self.groupBound(records)
         let needed = BatchEncoder.blockCount(records: records, groups: groupBound)
         if let block = self.block, block + needed <= self.currentBlocks {
@@ -237,8 +239,6 @@ package struct JournalWriter: Sendable {
                 after: self.groups[at].end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
         }
         var bytes: [UInt8] = []
-        bytes.reserveCapacity(
-            BatchEncoder.blockCount(records: records, groups: ends.count) * JournalFormat.blockBytes)
         self.encoder.encode(
             records, ends: ends, identity: self.identity, generation: self.segments[segment].generation,
             sequence: self.nextSequence, firstBlock: block, segmentBlocks: self.currentBlocks,
