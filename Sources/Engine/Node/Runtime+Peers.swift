@@ -39,7 +39,7 @@ extension Runtime: PeerTransportDelegate {
         }
     }
 
-    func receivedBatchEnd() { self.scheduleTurn() }
+    func receivedBatchEnd() { self.turnAtOnce() }
 
     func isRetired(_ member: MemberID) -> Bool { self.core.proof.isRetired(member) }
     func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {

@@ -77,6 +77,7 @@ final class Runtime {
 
     private var waiters = Waiters()
     private var isTurnScheduled = false
+    private var isTurning = false
     private var isAnotherTurnScheduled = false
     private var tickPace: TickPace = TickPace()
     private var hasBegun = false
@@ -240,6 +241,9 @@ final class Runtime {
         self.loop.execute { bound.value.runTurn() }
     }
 
+    /// After input that seldom has company in a pass of the loop, a turn runs at once, which saves a task.
+    func turnAtOnce() { if self.isTurning { self.scheduleTurn() } else if !self.isTurnScheduled { self.runTurn() } }
+
     /// The core has more to do: another turn runs when the loop has looked at its sockets in between, which it does only
     /// where no task is ready. So the pause is to outlast what is left of this pass of the loop, of which `turn`, the time
     /// that this turn took, gives an idea.
@@ -256,6 +260,8 @@ final class Runtime {
     private func runTurn() {
         self.isTurnScheduled = false
         guard !self.isEnded else { return }
+        self.isTurning = true
+        defer { self.isTurning = false }
         self.turns += 1
         self.begin()
         let began = Clock.now
@@ -369,7 +375,7 @@ final class Runtime {
         case .recovered:
             self.core.journalRecovered()
         }
-        self.scheduleTurn()
+        self.turnAtOnce()
     }
 
     // MARK: The end
