@@ -7,8 +7,15 @@ extension NodeCore {
 
     /// One journal batch for all groups' writes of the turn.
     func gatherJournal() {
+        defer { self.table.advanced.empty() }
+        let isDue =
+            self.table.advanced.contains { $0.effects.awaitsJournal } || self.journal.hasUnsealed
+            || !self.effects.records.isEmpty || self.effects.beginsSegment || self.state.scrub.hasRot
+        if isDue { self.gatherBatch() }
+    }
+
+    private func gatherBatch() {
         var awaiting = self.journal.makeBatch()
-        defer { self.table.advanced.removeAll(keepingCapacity: true) }
         for (at, group) in self.table.advanced.enumerated() where group.effects.awaitsJournal {
             if awaiting.tickets.isEmpty {
                 let most = self.table.advanced.count - at

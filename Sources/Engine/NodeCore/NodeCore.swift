@@ -350,5 +350,8 @@ package final class NodeCore: CorePart {
 
 extension Array {
     /// Keeps the capacity. Most lists of effects have never had an element, and then `removeAll` takes its slow way.
-    mutating func empty() { if !self.isEmpty { self.removeAll(keepingCapacity: true) } }
+    @inline(__always)
+    mutating func empty() {
+        if self.count == 1 { self.removeLast() } else if !self.isEmpty { self.removeAll(keepingCapacity: true) }
+    }
 }

@@ -198,7 +198,8 @@ package final class PeerTransport {
 
     /// Queues a message for the next `flush`; false where it can not be sent.
     package func send(_ message: PeerMessage, to node: NodeID) -> Bool {
-        guard let at = self.peers.firstIndex(where: { $0.address.member.node == node }), let link = self.peers[at].link,
+        guard let at = self.peers.indices.first(where: { self.peers[$0].address.member.node == node }),
+            let link = self.peers[at].link,
             link.bytesInFlight + self.peers[at].outbox.count < Self.maxOutboxBytes
         else { return false }
         WireCodec.encode(message, into: &self.peers[at].outbox)

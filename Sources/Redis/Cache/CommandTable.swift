@@ -264,9 +264,9 @@ package enum CommandCoding {
     package static func markAsNoTouch(_ read: inout [UInt8]) { read[3] |= UInt8(Self.noTouchBit >> 8) }
 
     package static func begin(_ id: CommandID, database: Int = 0, argumentCount: Int, into out: inout [UInt8]) {
-        Self.put(id.rawValue, into: &out)
-        Self.put(UInt16(database), into: &out)
-        Self.put(UInt32(argumentCount), into: &out)
+        Self.put(
+            UInt64(id.rawValue as UInt16) | UInt64(UInt16(database)) << 16 | UInt64(UInt32(argumentCount)) << 32,
+            into: &out)
     }
 
     package static func append(_ argument: UnsafeRawBufferPointer, into out: inout [UInt8]) {

@@ -24,7 +24,9 @@ package final class ClientDesk: CorePart {
     /// Starts an admitted request, or holds it behind the client's earlier ones.
     func accept(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance) {
         let id = group.id
-        if self.clients.mayStart(kind, from: client, in: id), kind != .write || self.hasTurn(command.count, in: group) {
+        if kind != .write || self.hasTurn(command.count, in: group),
+            self.clients.startIfFree(kind, from: client, in: id)
+        {
             self.start(kind, command, from: client, in: group)
         } else {
             self.clients.hold(kind, command, from: client, for: id)
@@ -43,7 +45,6 @@ package final class ClientDesk: CorePart {
     private func start(
         _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, in group: Entrance
     ) {
-        self.clients.start(kind, from: client, in: group.id)
         switch kind {
         case .write:
             group.origin.append(
@@ -93,6 +94,7 @@ package final class ClientDesk: CorePart {
                 self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, outcome)
                 continue
             }
+            self.clients.start(request.kind, from: client, in: group.id)
             request.command.withUnsafeBytes { self.start(request.kind, $0, from: client, in: group) }
             if !reads.isEmpty { group.origin.attach(reads, for: client) }
             self.effects.wantsTurn = true

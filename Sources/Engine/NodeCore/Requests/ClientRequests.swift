@@ -9,10 +9,14 @@ struct ClientRequests {
 
     subscript(client: ClientID) -> Client? { self.clients[client] }
 
-    /// Mutating, so that the client is inspected in place and not copied.
-    mutating func mayStart(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
-        func isFree(_ slot: inout Client) -> Bool { slot.held.isEmpty && slot.admits(kind, in: group) }
-        return isFree(&self.clients[client, default: Client()])
+    /// Returns false if it has to wait for the client's earlier requests.
+    mutating func startIfFree(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
+        func start(_ slot: inout Client) -> Bool {
+            guard slot.held.isEmpty, slot.admits(kind, in: group) else { return false }
+            slot.start(kind, in: group)
+            return true
+        }
+        return start(&self.clients[client, default: Client()])
     }
 
     mutating func start(_ kind: RequestKind, from client: ClientID, in group: GroupID) {

@@ -13,9 +13,9 @@ final class Agenda {
     func takeDue(_ body: (Group) -> Void) {
         let count = self.due.count
         guard count > 0 else { return }
-        self.due.sort { $0.id < $1.id }
+        if count > 1 { self.due.sort { $0.id < $1.id } }
         for at in 0..<count where self.due[at].isDue && self.due[at].agenda != nil { body(self.due[at]) }
-        self.due.removeFirst(count)
+        if self.due.count == count { self.due.empty() } else { self.due.removeFirst(count) }
     }
 
     /// Its `deadline` has changed. O(1).

@@ -25,6 +25,7 @@ final class JournalBatcher {
     init(bytes: Int, now: Instant) { (self.bytes, self.completedAt) = (bytes, now) }
 
     var isIdle: Bool { self.inFlight.isEmpty }
+    var hasUnsealed: Bool { !self.messages.isEmpty || !self.marks.isEmpty }
 
     func sendWhenDurable(_ message: PeerMessage, to node: NodeID) { self.messages.append((node, message)) }
 
@@ -39,6 +40,7 @@ final class JournalBatcher {
 
     /// Moves this turn's marks and messages into the batch.
     func seal(_ batch: inout Batch) {
+        guard self.hasUnsealed else { return }
         swap(&batch.marks, &self.marks)
         batch.messages.append(contentsOf: self.messages)
         self.messages.empty()

@@ -199,6 +199,8 @@ package final class RotRepairer: CorePart {
         }
     }
 
+    var hasRot: Bool { !self.rot.segments.isEmpty || !self.rot.files.isEmpty || self.rot.peerRunsVersion != nil }
+
     func checkInvariants() throws(BrokenInvariant) {
         try require(
             self.rot.files.count + self.rot.segments.count <= self.book.rotCounts.open, "damage is not counted as open")
