@@ -6,6 +6,7 @@ Needs PostgreSQL with pgbench, HAProxy, Valkey, a C compiler and valgrind, each 
 
 import argparse
 import functools
+import itertools
 import os
 import re
 import shutil
@@ -19,6 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import redis
 from harness import rivals
 from harness.instructions import CountedCluster
 from harness.nodes import HOST, NODES, TIMEOUT, Cluster, Failure
@@ -56,7 +58,6 @@ LOADS = {
     "set64": Load("SET, 64 clients", "cache", "barelog", "set", 64),
     "set64x16": Load("SET, 64 clients, pipeline of 16", "cache", "barelog", "set", 64, 16),
 }
-COUNTED_ROUND_TRIPS = 400
 COUNTED_KEYS = 1000
 
 
@@ -244,33 +245,35 @@ def compare(loads: list[Load], options: argparse.Namespace) -> None:
                 print_row(load.title, PEERS[load.peer], f"{rate:,.0f}/s", *cells)
 
 
-def count(cluster: CountedCluster, generator: Generator) -> Iterator[tuple[str, list[float]]]:
+def round_trip(client: redis.Redis, command: str, keys: Iterator[str], length: int) -> None:
+    pipeline: Any = client.pipeline(transaction=False)
+    for key in itertools.islice(keys, length):
+        pipeline.execute_command(command, key, *([bytes(100)] if command == "SET" else []))
+    if not all(pipeline.execute()):
+        raise Failure("a key is missing")
+
+
+def count(cluster: CountedCluster) -> Iterator[tuple[str, list[float]]]:
     """With one client, every batch has the size of its pipeline, however slowly the nodes run."""
-    targets = {reads: create_space(cluster, "cache", reads) for reads in read_modes(cluster.binary)}
-    for target in targets.values():
-        generator.bench(target, target.port(), keys=COUNTED_KEYS, preload=COUNTED_KEYS, requests=1, connections=1)
+    keys = itertools.cycle(f"key:{number:012}" for number in range(COUNTED_KEYS))
+    clients = {}
+    for reads in read_modes(cluster.binary):
+        target = create_space(cluster, "cache", reads)
+        clients[reads] = redis.Redis(HOST, target.port(), int(target.database), socket_timeout=TIMEOUT, protocol=2)
+        round_trip(clients[reads], "SET", keys, COUNTED_KEYS)
     cluster.begin_counting()
-    for reads, target in targets.items():
-        run = functools.partial(generator.bench, target, target.port(), keys=COUNTED_KEYS, connections=1)
-        run(op="mixed", requests=50)
-        began, before = time.monotonic(), cluster.instructions()
-        time.sleep(2)
-        idle_rate = (cluster.instructions() - before) / (time.monotonic() - began)
-        for operation in ["get", "set"] if reads == "quorum" else ["get"]:
-            figures = []
-            for pipeline in (1, 16):
-                began, before = time.monotonic(), cluster.instructions()
-                run(op=operation, pipeline=pipeline, requests=COUNTED_ROUND_TRIPS * pipeline)
-                spent = cluster.instructions() - before - idle_rate * (time.monotonic() - began)
-                figures.append(spent / COUNTED_ROUND_TRIPS / pipeline)
-            yield operation.upper() + (", with a lease" if reads == "lease" else ""), figures
+    for reads, client in clients.items():
+        for command in ["GET", "SET"] if reads == "quorum" else ["GET"]:
+            trips = {length: functools.partial(round_trip, client, command, keys, length) for length in (1, 16)}
+            figures = [cluster.cost(trip) / length for length, trip in trips.items()]
+            yield command + (", with a lease" if reads == "lease" else ""), figures
 
 
 def count_instructions(binary: Path, options: argparse.Namespace) -> None:
     print_head(f"Instructions of three nodes ({binary.name})", "One at a time", "In a pipeline of 16")
     with tempfile.TemporaryDirectory() as folder, CountedCluster(binary, Path(folder), options.base_port) as cluster:
         cluster.start(*NODES)
-        for title, figures in count(cluster, Generator(options.kintsugi, options.postgres_bin)):
+        for title, figures in count(cluster):
             print_row(title, *(f"{round(figure, -2):,.0f}" for figure in figures))
 
 
