@@ -63,11 +63,10 @@ final class RedisFrontEnd {
 
     /// In batches, so that no lock is on the path of a command.
     private func publishRequests() {
-        for (group, counts) in self.server.answered {
+        for (group, counts) in self.server.answered.takeAll() {
             self.context.configuration.monitor?.add(
                 counts, from: RequestSource(.redis, space: self.node.name(of: group)))
         }
-        self.server.answered.removeAll(keepingCapacity: true)
     }
 
     /// Commands count in the statistics only once the node serves: at its start it applies the old log again.

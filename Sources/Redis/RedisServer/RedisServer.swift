@@ -101,7 +101,7 @@ package final class RedisServer {
     /// The same for this node's clients only, with the time that they waited.
     let waits = CommandStatistics()
     /// Requests that the node's monitor has yet to be told of.
-    var answered: [GroupID: RequestCounts] = [:]
+    var answered = AnsweredRequests()
     /// Set while a turn's replies are delivered, so that they share one reading of the clock.
     var repliesAt: NIODeadline?
     var slowLog = SlowLog()

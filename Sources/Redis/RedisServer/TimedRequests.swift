@@ -26,7 +26,7 @@ struct TimedRequests {
             let shownCount = self.count > limit ? limit - 1 : self.count
             var kept = ByteBuffer(bytes: self.bytes)
             let shown = (0..<shownCount).map { _ in
-                let length = Int(kept.readInteger(as: UInt32.self)!)
+                let length = Int(kept.readInteger(endianness: .little, as: UInt32.self)!)
                 let bytes = kept.readBytes(length: min(length, CommandStatistics.maxShownBytes))!
                 return length == bytes.count ? bytes : bytes + CommandStatistics.omitted(length - bytes.count, "bytes")
             }
@@ -36,6 +36,7 @@ struct TimedRequests {
     }
 
     private static let maxArguments = CommandStatistics.maxShownWords - 1
+    private static let headerBytes = 8
 
     private var requests: Deque<Request> = []
     /// For each kept argument, its whole length as a `UInt32`, then its first bytes.
@@ -46,11 +47,17 @@ struct TimedRequests {
         var request = Request(space: space, arrival: arrival)
         if var reader = CommandReader(command), reader.id != .setting {
             request.id = reader.id
+            // Nothing of a short command is left out, so its arguments are kept as they are.
+            let isShort = command.count - Self.headerBytes - 4 <= CommandStatistics.maxShownBytes
+            if isShort {
+                request.keptBytes = self.arguments.writeBytes(
+                    UnsafeRawBufferPointer(rebasing: command[Self.headerBytes...]))
+            }
             // The arguments of EXEC are encoded commands.
             while reader.id != .exec, let argument = reader.next() {
                 request.argumentCount += 1
-                guard request.argumentCount <= Self.maxArguments else { continue }
-                request.keptBytes += self.arguments.writeInteger(UInt32(argument.count))
+                guard !isShort, request.argumentCount <= Self.maxArguments else { continue }
+                request.keptBytes += self.arguments.writeInteger(UInt32(argument.count), endianness: .little)
                 request.keptBytes += self.arguments.writeBytes(
                     UnsafeRawBufferPointer(rebasing: argument.prefix(CommandStatistics.maxShownBytes)))
             }
@@ -82,6 +89,25 @@ struct TimedRequests {
     }
 }
 
+/// Counts by space. Replies come in runs of one space, which share one lookup.
+struct AnsweredRequests {
+    var current = RequestCounts()
+    private var space = GroupID.default
+    private var others: [GroupID: RequestCounts] = [:]
+
+    mutating func turn(to space: GroupID) {
+        guard space != self.space else { return }
+        let before = exchange(&self.current, with: self.others.removeValue(forKey: space) ?? RequestCounts())
+        if before.total > 0 { self.others[self.space] = before }
+        self.space = space
+    }
+
+    mutating func takeAll() -> [GroupID: RequestCounts] {
+        if self.current.total > 0 { self.others[self.space] = exchange(&self.current, with: RequestCounts()) }
+        return exchange(&self.others, with: [:])
+    }
+}
+
 /// Latencies are what the client waited: from its request to the reply, replication included.
 extension RedisConnection {
     /// The oldest request has its reply.
@@ -106,7 +132,8 @@ extension RedisConnection {
         guard let id = request.id else { return nil }
         let waited =
             id.blocks ? nil : UInt64(clamping: ((self.server.repliesAt ?? .now()) - request.arrival).nanoseconds)
-        self.server.answered[request.space, default: RequestCounts()].record(
+        self.server.answered.turn(to: request.space)
+        self.server.answered.current.record(
             nanoseconds: waited, hasFailed: hasFailed, operation: "\(CommandTable.spec(id).name)")
         return waited
     }
