@@ -210,7 +210,7 @@ package final class Containment: CorePart {
             guard self.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation else { return }
             self.state.judge.adoptUnconfirmed(pending, of: group)
         } else if group.replica.role == .learner, let leader = group.replica.leader,
-            subject.testimony(of: leader.node) != nil
+            self.cases(holdingUp: group.id).contains(where: { $0.testimony(of: leader.node) != nil })
         {
             self.state.checkpoints.snapshotApplied(of: group)
         }
