@@ -60,6 +60,22 @@ import Testing
                 == ServiceTotals(withoutService: .seconds(7), unmeasured: .seconds(Self.day - 400), refused: 2))
     }
 
+    @Test func anOutageThatTwoIncidentsShareCountsOnce() {
+        self.apply(self.outage(from: 100, seconds: 20), at: 130)
+        self.closeAll(at: 130)
+        self.apply(self.outage(seenBy: 2, from: 110, seconds: 15), at: 131)
+        self.closeAll(at: 131)
+        #expect(self.totals(days: 1, at: 400).withoutService == .seconds(25))
+    }
+
+    @Test func outagesCountWhileTheLogsTimeIsAhead() {
+        guard case .facts(var report) = self.outage(from: 100, seconds: 7) else { preconditionFailure() }
+        report.time = self.reading(110).wall
+        self.apply(.facts(report), at: 40 * Self.day)
+        self.closeAll(at: 40 * Self.day)
+        #expect(self.totals(days: 1, at: 400).withoutService == .seconds(7))
+    }
+
     @Test func outagesLeaveTheDayAndThenTheMonth() {
         for day: UInt64 in 0..<40 {
             self.apply(self.outage(from: day * Self.day + 3599, seconds: 2), at: day * Self.day + 3700)

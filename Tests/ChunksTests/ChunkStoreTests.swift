@@ -42,6 +42,8 @@ private final class AgreedSpace: SpaceGateway, SpaceDirectory {
         answer(.reply(call.reply))
     }
 
+    func noteRefusal(in group: GroupID) {}
+
     func write(_ command: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         var call = self.call()
         call.version = self.version

@@ -44,6 +44,8 @@ final class LocalSpaces: SpaceGateway, SpaceDirectory {
         answer(.reply(call.reply))
     }
 
+    func noteRefusal(in group: GroupID) {}
+
     func write(_ command: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void) {
         var call = self.call()
         guard let machine = self.machines[group] else { return answer(.refused(.unknownGroup)) }

@@ -68,7 +68,7 @@ class Episode:
 
     def _culprit(self, write: Write) -> Strike | None:
         during = [strike for strike in self.strikes if strike.overlaps(write)]
-        return max(during, key=lambda strike: (write.node in strike.nodes, strike.began), default=None)
+        return max(during, key=lambda each: (bool(each.causes), write.node in each.nodes, each.began), default=None)
 
     def delays(self) -> dict[int, tuple[float, float]]:
         """D and the clients' longest wait in seconds, at each node whose process has lived throughout."""

@@ -70,7 +70,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 }
             case .closeIncidents:
                 for closure: Ledger.Closure in LedgerCoder.decode(&reader) ?? [] {
-                    self.ledger.close(closure, at: call.time)
+                    self.ledger.close(closure, at: self.ledger.date(call.time))
                 }
             case .changeGroups: for change in GroupRecords.decode(body) ?? [] { self.apply(change, at: call.time) }
             case .raise:

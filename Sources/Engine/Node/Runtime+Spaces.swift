@@ -7,6 +7,12 @@ import Replication
 /// How this node's own servers reach the groups. Each question is a client of its own to the core, so that none waits for
 /// another.
 extension Runtime: SpaceGateway {
+    func noteRefusal(in group: GroupID) {
+        self.begin()
+        self.core.desk.service.refused(in: group)
+        self.scheduleTurn()
+    }
+
     typealias Answer = (SpaceAnswer) -> Void
 
     func read(_ query: [UInt8], in group: GroupID, _ answer: @escaping Answer) {

@@ -6,6 +6,8 @@ package protocol SpaceGateway: AnyObject {
     /// Takes effect once, also when the leader dies meanwhile. Writes under way at the same time may take effect in any
     /// order: who needs one waits for the answer.
     func write(_ command: [UInt8], to group: GroupID, _ answer: @escaping (SpaceAnswer) -> Void)
+    /// For the ledger: a request has failed for lack of service before it came here.
+    func noteRefusal(in group: GroupID)
 }
 
 package enum SpaceAnswer: Sendable {

@@ -187,6 +187,7 @@ extension ChunkStore {
             }
         case .disksFull:
             self.noteShortage(in: entry.group)
+            gateway.noteRefusal(in: entry.group)
             answer(.refused(.disksFull))
         case .overQuota:
             self.noteShortage(in: entry.group)

@@ -277,7 +277,10 @@ package final class ChunkStore: SpaceServer, Sendable {
                 slotsLeft -= 1
                 guard case FilesFailure.declined(.disksFull) = error else { throw error }
                 if slotsLeft > 0 { continue }
-                if purpose == .upload { self.noteShortage(in: group) }
+                if purpose == .upload {
+                    self.noteShortage(in: group)
+                    try await self.client().onCore { node, done in done(node.gateway.noteRefusal(in: group)) }
+                }
                 throw error
             }
         }

@@ -54,9 +54,10 @@ struct IncidentMetrics {
     private mutating func countLosses(_ ledger: [LedgerEntry]) {
         var counts: [String: Int] = [:]
         for entry in ledger where entry.closed ?? self.start >= self.start {
-for failover in entry.groups where !failover.loss.isNone {
+            for failover in entry.groups where !failover.loss.isNone {
                 let (key, count) = (
-                    "\(failover.group) \(failover.era ?? 0) \(failover.term)", Int(clamping: failover.loss.count ?? 0)
+                    "\(failover.group) \(failover.group_id ?? 0) \(failover.era ?? 0) \(failover.term)",
+                    Int(clamping: failover.loss.count ?? 0)
                 )
                 let known =
                     counts[key] ?? self.countedLosses[key] ?? 0

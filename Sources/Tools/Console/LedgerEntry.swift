@@ -22,6 +22,7 @@ package struct LedgerEntry: Codable, Equatable, Sendable {
         package var loss_unknown: Bool?
         /// It was dropped before the loss was counted, which no longer matters.
         package var space_dropped: Bool?
+        package var group_id: UInt64?
 
         package var loss: WriteLoss {
             if self.loss_unknown == true { return .unknown }

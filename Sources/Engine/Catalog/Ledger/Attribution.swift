@@ -68,11 +68,16 @@ struct Attribution {
 
     /// Whether the observer was itself away. What it could not serve then, others may have.
     func wasAway(during interruption: ServiceInterruption) -> Bool {
-        self.leads.contains { fault, clue in
+        let gone = self.leads.lazy.map(\.clue).filter {
+            $0.cause.kind == .node && !$0.isOfNetwork
+                && $0.span.overlap(with: interruption.span) > interruption.length / 2
+        }.map(\.subject)
+        return self.leads.contains { fault, clue in
             let fault = self.faults[fault]
             guard fault.nodes.contains(interruption.observer), !fault.isBlackout else { return false }
             let isCut =
-                clue.isOfNetwork && fault.nodes.count < clue.condition.rates.nodes ?? .max && clue.cause != .slowLink
+                clue.isOfNetwork && Set(fault.nodes).union(gone).count < clue.condition.rates.nodes ?? .max
+                && clue.cause != .slowLink
                 && clue.cause != .chunkPort
             guard isCut || [.allDown, .stalled, .silent].contains(clue.cause) && fault.cause.kind == .node else {
                 return false

@@ -57,33 +57,49 @@ package struct AvailabilityTable: Equatable, Sendable {
 
     mutating func add(_ closure: Ledger.Closure, of facts: FactSet, now: WallTime) {
         let outages = Dictionary(closure.outages.map { ($0.key, $0.unnoticed) }, uniquingKeysWith: max)
-        for key in closure.interruptions {
-            guard let interruption = facts.interruptions[key], !interruption.filing.isClosed else { continue }
-            self.add(interruption, unnoticed: outages[key], now: now)
+        // Two incidents can share an outage, and each may have another witness.
+        var counted: [GroupID: [TimeSpan]] = [:]
+        for fact in outages.isEmpty ? [] : facts.interruptions.all where fact.isCounted {
+            counted[fact.group, default: []].append(fact.outageSpan())
+        }
+        for fact in closure.interruptions.compactMap({ facts.interruptions[$0] }) where !fact.filing.isClosed {
+            let parts = outages[fact.key].map(fact.outageSpan)?.subtracting(counted[fact.group] ?? [])
+            self.add(fact, parts ?? [], as: { ServiceTotals(withoutService: $0) }, now: now)
         }
         guard let incident = closure.incident, let blackout = incident.blackout else { return }
         let span = TimeSpan(incident.detected.earlier(by: incident.window), incident.detected.later(by: blackout))
         for at in self.rows.indices where self.rows[at].since <= incident.detected {
-            self.add(span, isMeasured: false, to: at, now: now)
+            self.add(span, as: { ServiceTotals(withoutService: $0, unmeasured: $0) }, to: at, now: now)
         }
     }
 
-    /// - Parameter unnoticed: nil unless its outage stands for the whole space's.
-    mutating func add(_ interruption: ServiceInterruption, unnoticed: Nanoseconds?, now: WallTime) {
+    /// They had to make room before their incidents closed, so nobody can tell whether other nodes served meanwhile.
+    mutating func add(unassessed facts: [ServiceInterruption], now: WallTime) {
+        var counted: [GroupID: [TimeSpan]] = [:]
+        for fact in facts {
+            let parts = fact.outageSpan().subtracting(counted[fact.group] ?? [])
+            counted[fact.group, default: []] += parts
+            self.add(fact, parts, as: { ServiceTotals(unmeasured: $0) }, now: now)
+        }
+    }
+
+    private mutating func add(
+        _ interruption: ServiceInterruption, _ spans: [TimeSpan], as totals: (Nanoseconds) -> ServiceTotals,
+        now: WallTime
+    ) {
         guard let at = self.index(of: interruption.group) else { return }
         let felt = ServiceTotals(refused: interruption.refused, longestWait: interruption.longestWait)
         self.add([Period(hour: interruption.span.end / Self.hour, totals: felt)], to: at, now: now)
-        guard let unnoticed, let outage = interruption.outage else { return }
-        let span = TimeSpan(interruption.time.earlier(by: unnoticed), interruption.time.later(by: outage))
-        self.add(span, isMeasured: true, to: at, now: now)
+        for span in spans { self.add(span, as: totals, to: at, now: now) }
     }
 
-    private mutating func add(_ outage: TimeSpan, isMeasured: Bool, to at: Int, now: WallTime) {
+    private mutating func add(_ outage: TimeSpan, as totals: (Nanoseconds) -> ServiceTotals, to at: Int, now: WallTime)
+    {
         let hours = (outage.start / Self.hour...outage.end / Self.hour).suffix(Int(Self.keptDays + 1) * 24)
         let periods = hours.map { hour in
             let start = WallTime(nanoseconds: hour * Self.hour)
             let part = outage.overlap(with: TimeSpan(start, start.later(by: Self.hour)))
-            return Period(hour: hour, totals: ServiceTotals(withoutService: part, unmeasured: isMeasured ? 0 : part))
+            return Period(hour: hour, totals: totals(part))
         }
         self.add(periods, to: at, now: now)
     }

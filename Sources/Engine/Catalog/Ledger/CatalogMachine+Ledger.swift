@@ -12,7 +12,7 @@ extension CatalogMachine {
         if self.ledger.since == nil {
             (self.ledger.since, self.ledger.lastID) = (time, self.firstNumber &+ UInt64(self.legacy.count) &- 1)
         }
-        self.ledger.availability.follow(self.spaces.spaces.map(\.group.id), now: time)
+        self.ledger.availability.follow(self.spaces.spaces.map(\.group.id), now: self.ledger.date(time))
     }
 
     /// The command that appoints a primary also records the failover, so no loss can go unrecorded.
@@ -22,23 +22,27 @@ extension CatalogMachine {
         else { return }
         let former = before.primary?.member ?? before.former
         guard former != nil || record.term.era != before.term.era else { return }
-        var failover = Failover(of: group, term: record.term, from: former?.node, to: primary.member.node, at: time)
+        var failover = Failover(
+            of: group, term: record.term, from: former?.node, to: primary.member.node, at: self.ledger.date(time))
         let lag = WriteLoss.atMost(self.spaces[group]?.maxLag.writes ?? 0)
         failover.loss =
             loss ?? record.silent.filter { $0.term == record.term }.reduce(.exactly(0)) { sum, _ in sum + lag }
         self.ledger.take(failover, name: self.name(of: group))
         guard loss == nil else { return }
-        // The new term answers for those that came to nothing.
+        // The new term answers for those that came to nothing, but a file that is already listed stays where it is.
         let void = before.silent.map(\.term).filter { term in !record.history.beginnings.contains { $0.term == term } }
-        self.countLosses(in: group, completing: void)
+        self.countLosses(in: group, completing: void.filter { self.tails.item(of: group, $0) == nil })
     }
 
     /// - Parameter terms: those for which a former primary is no longer awaited.
     func countLosses(in group: GroupID, completing terms: [Term] = []) {
         for term in terms + self.tails.items.filter({ $0.group == group }).map(\.term) {
+            let heir =
+                terms.contains(term)
+                ? term : self.records[group]?.history.beginnings.first { $0.term >= term }?.term ?? term
             self.ledger.count(
                 self.tails.item(of: group, term)?.writes ?? 0, of: Failover.Key(group: group, term: term),
-                isComplete: terms.contains(term) && self.records[group]?.isSettled(term) == true)
+                isComplete: terms.contains(heir) && self.records[group]?.isSettled(heir) == true)
         }
     }
 

@@ -8,7 +8,7 @@ struct DiagnosedFault {
     private var links: [[NodeID]] = []
     /// Those that may time it. Not empty.
     private(set) var timed: [Clue]
-    /// No node ran.
+    /// No majority ran, and no node saw that.
     private(set) var isBlackout = false
 
     init(_ clues: [Clue]) {
@@ -30,7 +30,7 @@ struct DiagnosedFault {
             (self.nodes, self.timed) = (Set(clues.map(\.subject)).sorted(), [shortest])
             self.cause = all(.stopped).count == self.nodes.count ? .stopped : shortest.cause
             self.isBlackout =
-                shortest.cause == .allDown || shortest.condition.rates.atClose?.all == UInt32(self.nodes.count)
+                shortest.cause == .allDown || shortest.condition.rates.atClose?.all ?? .max < 2 * self.nodes.count
         } else if self.cause == .allDown {
             self.cause = .restarted
         }
@@ -82,14 +82,21 @@ struct DiagnosedFault {
 
         func end(_ condition: NodeCondition) -> WallTime { condition.time.later(by: condition.back ?? 0) }
         let ended = conditions.filter(\.isOver)
-        let isOver = conditions.allSatisfy { open in
-            open.isOver
-                || !present.contains(open.observer)
-                    && ended.contains {
-                        $0.subject == open.subject && end($0) >= open.time
-                            && (open.cause.kind != .data || $0.cause == open.cause)
-                    }
+        // The cause of a cut follows from the lengths of its symptoms.
+        let isCut = self.clues.contains {
+            $0.isOfNetwork && $0.cause != .slowLink && !$0.span.hasEnded && present.contains($0.observer)
+                && present.contains($0.subject)
         }
+        let isOver =
+            !isCut
+            && conditions.allSatisfy { open in
+                open.isOver
+                    || !present.contains(open.observer)
+                        && ended.contains {
+                            $0.subject == open.subject && end($0) >= open.time
+                                && (open.cause.kind != .data || $0.cause == open.cause)
+                        }
+            }
         incident.rates.atClose =
             isOver ? ended.filter { $0.rates.atClose != nil }.max { end($0) < end($1) }?.rates.atClose : nil
         guard isOver else { return incident }

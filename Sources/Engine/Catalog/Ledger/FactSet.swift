@@ -65,9 +65,13 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
     /// Beyond the limit it removes and returns an eighth: the oldest, and those that are needed only as a last resort.
     @discardableResult
     mutating func trim(to limit: Int, isNeeded: (Element) -> Bool) -> [Element] {
+        self.trim(to: limit, worth: { isNeeded($0) ? 1 : 0 })
+    }
+
+    mutating func trim(to limit: Int, worth: (Element) -> Int) -> [Element] {
         guard self.all.count > limit else { return [] }
-        let byAge = self.all.sorted { ($0.time, $0.key) < ($1.time, $1.key) }
-        let gone = (byAge.filter { !isNeeded($0) } + byAge.filter(isNeeded)).dropLast(limit - limit / 8)
+        let gone = self.all.sorted { (worth($0), $0.time, $0.key) < (worth($1), $1.time, $1.key) }.dropLast(
+            limit - limit / 8)
         let keys = Set(gone.map(\.key))
         self.all.removeAll { keys.contains($0.key) }
         for fact in gone { self.horizon = max(self.horizon ?? fact.time, fact.time) }
@@ -108,7 +112,7 @@ package struct FactSet: Equatable, Sendable {
     /// Keeps the facts that wait on a node within the ledger's limits.
     package mutating func trim() {
         self.conditions.trim(to: Self.maxConditions) { !$0.isOver }
-        self.interruptions.trim(to: Self.maxInterruptions) { !$0.isOver || $0.isNotable }
+        _ = self.interruptions.trim(to: Self.maxInterruptions, worth: \.worth)
         self.failovers.trim(to: Self.maxFailovers) { !$0.loss.isNone }
     }
 }

@@ -102,9 +102,18 @@ package struct ServiceInterruption: Fact {
     var observer: NodeID { self.key.observer }
     var span: TimeSpan { TimeSpan(self.time, self.time.later(by: self.length)) }
 
-    package var isNotable: Bool {
-        !self.isPlanned && (self.refused > 0 || max(self.longestWait, self.outage ?? 0) >= Self.threshold)
+    /// - Parameter unnoticed: for how long the space had been out of service before.
+    func outageSpan(unnoticed: Nanoseconds = 0) -> TimeSpan {
+        TimeSpan(self.time.earlier(by: unnoticed), self.time.later(by: self.outage ?? 0))
     }
+
+    package var isNotable: Bool {
+        let isAsPlanned = self.isPlanned && excess(self.length, over: self.outage ?? 0) < 2 * Self.threshold
+        return !isAsPlanned && (self.refused > 0 || max(self.longestWait, self.outage ?? 0) >= Self.threshold)
+    }
+
+    /// Which are kept longest when there are too many.
+    var worth: Int { self.filing.isClosed ? 0 : !self.isOver ? 4 : !self.isNotable ? 1 : self.outage == nil ? 2 : 3 }
 
     package mutating func merge(_ other: ServiceInterruption) {
         guard !self.isOver else { return }

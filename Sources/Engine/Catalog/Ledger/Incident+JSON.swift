@@ -12,6 +12,7 @@ extension CatalogMachine {
             failover.maxWALBytes.map {
                 ",\"wal_bytes_lost\":\(failover.walBytes.map { "\($0)" } ?? "null"),\"wal_bytes_lost_max\":\($0)"
             } ?? ""
+        more += ",\"group_id\":\(group.rawValue)"
         if loss == .unknown { more += ",\"loss_unknown\":true" }
         if case .atMost = loss, self.spaces.hasDropped(group) { more += ",\"space_dropped\":true" }
         let item =

@@ -196,6 +196,7 @@ extension Ledger.Report: LedgerCoded {
         coder.code(&self.node)
         coder.code(&self.revision)
         coder.code(&self.facts)
+        coder.code(&self.time)
     }
 }
 
@@ -227,6 +228,8 @@ extension Ledger: LedgerCoded {
         coder.code(&self.revision)
         coder.code(&self.lastID)
         coder.code(&self.reports)
+        coder.code(&self.reportedAt)
+        coder.code(&self.trueTime)
     }
 }
 

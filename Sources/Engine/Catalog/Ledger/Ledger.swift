@@ -8,6 +8,7 @@ package struct Ledger: Equatable, Sendable {
         /// The node has seen this revision, and holds nothing back.
         var revision: UInt64 = 0
         var facts = FactSet()
+        var time: WallTime?
     }
 
     /// Fixes an incident's line. The system group's leader decides it, so the rules of grouping need no version.
@@ -39,10 +40,18 @@ package struct Ledger: Equatable, Sendable {
     package internal(set) var lastID: UInt64 = 0
     /// Each node's latest, without its facts.
     var reports: [Report] = []
+    /// The log's time at the latest report, and that node's if it was far earlier.
+    var reportedAt = WallTime(nanoseconds: 0)
+    var trueTime: WallTime?
 
     package init() {}
 
     package func revision(seenBy node: NodeID) -> UInt64 { self.reports.first { $0.node == node }?.revision ?? 0 }
+
+    /// After all clocks were set back, the log's time stands still until they reach it again. The facts go on.
+    func date(_ logTime: WallTime) -> WallTime {
+        logTime.since(self.reportedAt) < .milliseconds(1) ? self.trueTime ?? logTime : logTime
+    }
 
     /// Oldest first.
     package func failovers(of group: GroupID) -> ArraySlice<Failover> {
@@ -53,16 +62,15 @@ package struct Ledger: Equatable, Sendable {
     // MARK: Taking facts
 
     package mutating func take(_ report: Report, at now: WallTime, name: (GroupID) -> String) {
+        (self.reportedAt, self.trueTime) = (now, report.time.flatMap { now.since($0) > .seconds(60) ? $0 : nil })
         for condition in report.facts.conditions.all { self.take(condition) }
         for var interruption in report.facts.interruptions.all {
             interruption.filing = Filing()
             guard let at = self.facts.interruptions.take(interruption) else { continue }
             self.facts.interruptions.all[at].filing.revision = self.nextRevision()
         }
-        let gone = self.facts.interruptions.trim(to: FactSet.maxInterruptions) { !$0.filing.isClosed }
-        for interruption in gone where !interruption.filing.isClosed {
-            self.availability.add(interruption, unnoticed: nil, now: now)
-        }
+        let gone = self.facts.interruptions.trim(to: FactSet.maxInterruptions, worth: \.worth)
+        self.availability.add(unassessed: gone.filter { !$0.filing.isClosed }, now: self.date(now))
         for failover in report.facts.failovers.all { self.take(failover, name: name(failover.key.group)) }
         let others = self.reports.filter { $0.node != report.node }.suffix(2 * NodeRegister.maxNodes)
         self.reports =
@@ -186,7 +194,7 @@ package struct Ledger: Equatable, Sendable {
 }
 
 extension Ledger.Report {
-    package init(of node: NodeID, seen revision: UInt64, _ facts: FactSet) {
-        self.init(node: node, revision: revision, facts: facts)
+    package init(of node: NodeID, seen revision: UInt64, _ facts: FactSet, at time: WallTime? = nil) {
+        self.init(node: node, revision: revision, facts: facts, time: time)
     }
 }

@@ -26,6 +26,17 @@ struct TimeSpan {
 
     func gap(to other: TimeSpan) -> Nanoseconds { excess(max(self.start, other.start), over: min(self.end, other.end)) }
 
+    /// The parts that none of the others covers.
+    func subtracting(_ others: [TimeSpan]) -> [TimeSpan] {
+        func span(_ start: UInt64, _ end: UInt64) -> TimeSpan {
+            TimeSpan(WallTime(nanoseconds: start), WallTime(nanoseconds: end))
+        }
+        return others.filter { self.overlap(with: $0) > 0 }.reduce([self]) { parts, other in
+            parts.flatMap { [span($0.start, min($0.end, other.start)), span(max($0.start, other.end), $0.end)] }.filter
+            { $0.length > 0 }
+        }
+    }
+
     func touches(_ other: TimeSpan) -> Bool { self.gap(to: other) <= Self.skew }
 
     func starts(with other: TimeSpan) -> Bool {

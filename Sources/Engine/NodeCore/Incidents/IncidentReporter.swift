@@ -88,7 +88,7 @@ package final class IncidentReporter: CorePart {
         let seen = self.book.conditions.hasUnconfirmed ? 0 : catalog.ledger.revision
         let confirmed = catalog.ledger.revision(seenBy: self.me)
         if news.count > 0 || seen > confirmed && complete.contains(where: { $0.revision > confirmed }) {
-            self.tell(.facts(Ledger.Report(of: self.me, seen: seen, news)))
+            self.tell(.facts(Ledger.Report(of: self.me, seen: seen, news, at: self.book.reading.wall)))
         } else if self.system.isLeader, let review = self.review, !complete.isEmpty {
             let isOverdue = self.roster.hasLasted(review.at, Self.patienceForWitnesses)
             let agreed = review.present.map(catalog.ledger.revision(seenBy:)).min() ?? 0

@@ -75,6 +75,11 @@ package final class ServiceWatch: CorePart {
 
     /// A request to a supervised space has taken long, or has failed.
     package func relayed(in group: GroupID, since: Instant, until: Instant, hasFailed: Bool) {
+        if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking,
+            self.now - stall.upperBound < ConditionSet.calm, until > stall.lowerBound + Self.waking
+        {
+            self.waited(in: group, since: stall.lowerBound)
+        }
         self.meter.relayed(in: group, since: since, until: until, hasFailed: hasFailed, now: self.book.reading)
     }
 

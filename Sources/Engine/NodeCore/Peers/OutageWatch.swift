@@ -103,6 +103,9 @@ package final class OutageWatch: CorePart {
         if entrance.isOutOfReach || self.isolation.since != nil && !self.table.canDecide(entrance) {
             return absent(from: .system)
         }
+        if isAnyAway, self.catalog.records.ofAppointed(entrance.id) == nil, !self.table.canDecide(entrance) {
+            return absent(from: entrance.id)
+        }
         if self.disks.lacksDisks(entrance) { return voters(of: entrance.id).map(\.node) }
         if self.disks.lacksCopies(entrance)
             || (isAnyAway || leader == nil) && copy.map(self.disks.awaitsCopy) == true

@@ -133,9 +133,9 @@ package final class ClientDesk: CorePart {
         self.book.clock.woke(at: self.now)
         if self.book.hasServed { self.book.notice(self.book.own(.stalled, window: late)) }
         for group in self.table.groups as [Entrance] + self.table.guests {
-            group.origin.postpone(by: late)
+            group.origin.postpone(by: late, now: self.now)
             for at in group.reads.batches.indices {
-                group.reads.batches[at].created = group.reads.batches[at].created + late
+                group.reads.batches[at].created = min(self.now, group.reads.batches[at].created + late)
             }
             for at in group.largeWrites.indices { group.largeWrites[at].until = group.largeWrites[at].until + late }
             if let since = group.unservedSince { group.unservedSince = since + late }

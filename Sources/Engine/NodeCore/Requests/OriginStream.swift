@@ -329,8 +329,8 @@ struct OriginStream {
     }
 
     /// This node did not run for so long.
-    mutating func postpone(by time: Nanoseconds) {
-        for at in self.blocks.indices { self.blocks[at].created = self.blocks[at].created + time }
+    mutating func postpone(by time: Nanoseconds, now: Instant) {
+        for at in self.blocks.indices { self.blocks[at].created = min(now, self.blocks[at].created + time) }
         self.lastProgress = self.lastProgress + time
     }
 

@@ -19,6 +19,8 @@ final class Exchange {
     var isKeptAlive: Bool
     private(set) var hasAnswered = false
     private(set) var hasSucceeded = false
+    /// It failed because too few nodes took or gave its contents, which the core does not see.
+    private(set) var lackedContents = false
     /// The name of the request's bucket, if it exists.
     private(set) var space = ""
     /// The client sends its body only once it is told to.
@@ -59,6 +61,7 @@ final class Exchange {
             self.hasSucceeded = true
         } catch {
             guard let answer = S3Error(answering: error) else { throw error }
+            if error is ChunkFailure { self.lackedContents = true }
             // Half an answer cannot be taken back: the client sees that it is short.
             guard !self.hasAnswered else { return false }
             try await self.refuse(answer)

@@ -93,9 +93,9 @@ struct ClientSession {
     }
 
     /// The meter counts it as far as it has met an outage. A session can break just before the node knows of that.
-    private func measure(since arrival: Instant, hasFailed: Bool) {
+    private func measure(since arrival: Instant, hasFailed: Bool, isAfterPause: Bool = false) {
         let end = Instant.now
-        guard !self.isStream, hasFailed || end - arrival >= ServiceMeter.slightWait else { return }
+        guard !self.isStream, hasFailed || isAfterPause || end - arrival >= ServiceMeter.slightWait else { return }
         self.space.node.context.loop.scheduleTask(in: .milliseconds(hasFailed ? 300 : 0)) {
             [node = self.space.node, group = self.space.group] in
             node.onCoreLoop { $0.host.noteRequest(to: group, since: arrival, until: end, hasFailed: hasFailed) }
@@ -175,6 +175,7 @@ struct ClientSession {
     func converse(_ wire: Wire, with backend: Backend) -> PostgresMessage? {
         var conversation = Conversation()
         var arrival = Instant.now
+        var previous = arrival
         // A stream is one endless request.
         let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
         let source = RequestSource(.postgres, space: self.space.name)
@@ -187,7 +188,7 @@ struct ClientSession {
         var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
         relay.onRequest = { bytes in
             try presence.clientSent(bytes)
-            if conversation.isIdle { arrival = .now }
+            if conversation.isIdle { previous = exchange(&arrival, with: .now) }
             try conversation.clientSent(bytes)
         }
         relay.onReply = { bytes in
@@ -195,7 +196,9 @@ struct ClientSession {
             try conversation.serverSent(bytes)
             guard conversation.isIdle, !wasIdle else { return }
             monitor?.record(source, since: arrival.nanoseconds, hasFailed: conversation.hasFailed)
-            if !backend.isStandby { self.measure(since: arrival, hasFailed: false) }
+            // The pause may have been this node's, with the request waiting in its socket.
+            let isAfterPause = arrival - previous >= ServiceInterruption.threshold / 2
+            if !backend.isStandby { self.measure(since: arrival, hasFailed: false, isAfterPause: isAfterPause) }
         }
         if let gate = backend.gate { gate.run(relay) } else { relay.run() }
         if !conversation.isIdle {

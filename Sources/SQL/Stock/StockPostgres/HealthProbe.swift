@@ -40,7 +40,8 @@ final class HealthProbe {
                 self.pause(.milliseconds(500))
                 continue
             }
-            self.pause(Self.interval)
+            // A new primary needs its lasting session at once: one that begins after a hang may not share it.
+            self.space.shared.wait(atMost: Self.interval) { $0.isEnded || $0.probed != subject ? true : nil }
         }
     }
 

@@ -458,6 +458,7 @@ components:
         writes_lost: {type: integer, description: Absent while unknown}
         writes_lost_max: {type: integer}
         era: {type: integer}
+        group_id: {type: integer, description: Tells spaces apart that have had the same name}
         space_dropped: {type: boolean, description: The space was dropped before its loss was counted}
         loss_unknown: {type: boolean, description: An operator has accepted a loss that has no bound}
         quarantine: {type: string}

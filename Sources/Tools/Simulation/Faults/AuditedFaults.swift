@@ -117,7 +117,9 @@ final class AuditedFaults: WorldPart {
             return "R is \(incident.recovery as Any), not \(outage as Any)"
         }
         let (delay, longest) = (incident.delays.values.max(), waits.map(\.wait).max() ?? 0)
-        return isClose(delay, to: longest) ? nil : "D is \(delay as Any), not \(longest)"
+        // A node that wakes cannot tell when in its pause a request came.
+        let bound = onset.fault == .freeze ? max(longest, min(delay ?? 0, onset.length)) : longest
+        return isClose(delay, to: bound) ? nil : "D is \(delay as Any), not \(longest)"
     }
 
     private func inject(_ fault: AuditedFault, for length: Nanoseconds, _ draw: inout Random) -> [Expected] {
