@@ -45,6 +45,16 @@ import Testing
         return .facts(Ledger.Report(of: NodeID(node), seen: 0, facts))
     }
 
+    private func condition(
+        _ cause: Incident.Cause, of subject: UInt32, by observer: UInt32, at second: UInt64, window: UInt64,
+        length: UInt64
+    ) -> NodeCondition {
+        NodeCondition(
+            key: FactKey(time: self.reading(second).wall, observer: NodeID(observer), number: UInt64(subject)),
+            observerRun: cause == .allDown ? 2 : 1, subject: NodeID(subject), run: 1, cause: cause,
+            window: .seconds(window), ceased: .seconds(length), back: .seconds(length))
+    }
+
     private func totals(days: UInt64, at second: UInt64) -> ServiceTotals {
         self.catalog.ledger.availability.totals(of: .default, days: days, now: self.reading(second).wall)
     }
@@ -74,6 +84,31 @@ import Testing
         self.apply(.facts(report), at: 40 * Self.day)
         self.closeAll(at: 40 * Self.day)
         #expect(self.totals(days: 1, at: 400).withoutService == .seconds(7))
+    }
+
+    @Test func aBlackoutEndsWithTheFirstNodesToServe() {
+
+        var facts = FactSet()
+        for node: UInt32 in [2, 3] {
+            facts.conditions.take(self.condition(.killed, of: node, by: 1, at: 100, window: 0, length: 900))
+            facts.conditions.take(self.condition(.allDown, of: node, by: node, at: 120, window: 20, length: 1))
+        }
+        facts.conditions.take(self.condition(.allDown, of: 1, by: 1, at: 1000, window: 890, length: 1))
+        self.apply(.facts(Ledger.Report(of: NodeID(1), seen: 0, facts)), at: 1002)
+        self.closeAll(at: 1002)
+        #expect(self.totals(days: 1, at: 1002).withoutService == .seconds(11))
+    }
+
+    @Test(arguments: [Incident.Cause.killed, .silent]) func aDeathDuringACutIsAnotherFault(_ death: Incident.Cause) {
+        var facts = FactSet()
+        for (subject, observer): (UInt32, UInt32) in [(3, 1), (3, 2), (1, 3), (2, 3)] {
+            facts.conditions.take(self.condition(.silent, of: subject, by: observer, at: 100, window: 0, length: 5))
+        }
+        facts.conditions.take(self.condition(death, of: 1, by: 2, at: 102, window: 0, length: 5))
+        facts.conditions.take(self.condition(.killed, of: 1, by: 3, at: 105, window: 5, length: 2))
+        facts.conditions.take(self.condition(.allDown, of: 1, by: 1, at: 107, window: 5, length: 1))
+        self.apply(.facts(Ledger.Report(of: NodeID(1), seen: 0, facts)), at: 110)
+        #expect(self.catalog.incidents().map { "\($0.cause) \($0.nodes)" } == ["isolated [3]", "\(death) [1]"])
     }
 
     @Test func outagesLeaveTheDayAndThenTheMonth() {

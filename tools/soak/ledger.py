@@ -68,7 +68,12 @@ class Episode:
 
     def _culprit(self, write: Write) -> Strike | None:
         during = [strike for strike in self.strikes if strike.overlaps(write)]
-        return max(during, key=lambda each: (bool(each.causes), write.node in each.nodes, each.began), default=None)
+
+        def rank(strike: Strike) -> tuple[bool, bool, float]:
+            # A hung PostgreSQL does nothing to its own node's clients that it does not do to all.
+            return bool(strike.causes), write.node in strike.nodes and strike.name != "hung-backends", strike.began
+
+        return max(during, key=rank, default=None)
 
     def delays(self) -> dict[int, tuple[float, float]]:
         """D and the clients' longest wait in seconds, at each node whose process has lived throughout."""

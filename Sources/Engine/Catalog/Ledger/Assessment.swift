@@ -110,7 +110,9 @@ extension Ledger {
     /// Groups the facts that are not closed. Only a failover without a loss or a fault is in no assessment.
     /// - Parameter present: the nodes that can still report.
     package func assess(present: Set<NodeID>) -> [Assessment] {
-        let faults = Diagnosis(self.facts.conditions.all.filter { !$0.filing.isClosed }).faults.map(DiagnosedFault.init)
+        let faults = Diagnosis(self.facts.conditions.all.filter { !$0.filing.isClosed }).faults.map {
+            DiagnosedFault($0, among: self.facts.conditions.all)
+        }
         let attribution = Attribution(faults)
         // The faults come first, and then what none of them explains.
         var cases: [(interruptions: [ServiceInterruption], failovers: [Failover])] = faults.map { _ in ([], []) }

@@ -24,7 +24,10 @@ struct Attribution {
         let blamed = current.filter { interruption.blamed.contains($0.clue.subject) }
         if interruption.filing.isClosed { return self.nearest(blamed, to: interruption.time) }
 
-        let ownCut = blamed.filter { $0.clue.isOfNetwork && isAway($0) && $0.clue.observer == interruption.observer }
+        let ownCut = blamed.filter {
+            $0.clue.isOfNetwork && isAway($0) && $0.clue.observer == interruption.observer
+                && $0.clue.span.gap(to: TimeSpan(at: interruption.time)) <= TimeSpan.spread
+        }
         let isShortage = interruption.outage != nil && interruption.blamed.count > 1
         for leads in [ownCut, blamed.filter { isAway($0) || isNew($0) || isShortage && $0.clue.cause.isOfDisk }]
         where !leads.isEmpty {

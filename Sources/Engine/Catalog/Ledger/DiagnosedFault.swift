@@ -10,10 +10,13 @@ struct DiagnosedFault {
     private(set) var timed: [Clue]
     /// No majority ran, and no node saw that.
     private(set) var isBlackout = false
+    /// The absence of the first node to serve again, if that was none of the last to die.
+    private var firstBack: NodeCondition?
 
-    init(_ clues: [Clue]) {
+    /// - Parameter known: all conditions, including those of closed incidents.
+    init(_ clues: [Clue], among known: [NodeCondition] = []) {
         func all(_ cause: Incident.Cause) -> [Clue] { clues.filter { $0.cause == cause } }
-        let sightings = clues.filter(\.isSighting)
+        let sightings = clues.filter(\.isSighting).sorted { $0.condition.time < $1.condition.time }
         let unwitnessed = clues.filter { $0.isUnwitnessed && $0.cause != .absent }
         self.clues = clues
         self.timed = [all(.stopped), sightings, all(.stalled), clues].first { !$0.isEmpty }!
@@ -31,6 +34,11 @@ struct DiagnosedFault {
             self.cause = all(.stopped).count == self.nodes.count ? .stopped : shortest.cause
             self.isBlackout =
                 shortest.cause == .allDown || shortest.condition.rates.atClose?.all ?? .max < 2 * self.nodes.count
+            let inside = TimeSpan(
+                WallTime(nanoseconds: shortest.span.start).later(by: .seconds(1)), shortest.condition.time)
+            self.firstBack = known.filter {
+                $0.cause == .allDown && $0.time.nanoseconds > inside.start && $0.span.end < inside.end
+            }.min { $0.span.end < $1.span.end }
         } else if self.cause == .allDown {
             self.cause = .restarted
         }
@@ -78,7 +86,12 @@ struct DiagnosedFault {
             incident.bytesRepaired = saturating(incident.bytesRepaired, condition.bytesRepaired)
         }
         incident.actions = Array(conditions.flatMap(\.actions).prefix(2 * NodeCondition.maxActions))
-        if self.isBlackout { incident.blackout = clock.ceased }
+        if self.isBlackout, let firstBack {
+            (incident.detected, incident.blackout) = (firstBack.time, firstBack.ceased)
+            incident.window = excess(firstBack.time.nanoseconds, over: clock.span.start)
+        } else if self.isBlackout {
+            incident.blackout = clock.ceased
+        }
 
         func end(_ condition: NodeCondition) -> WallTime { condition.time.later(by: condition.back ?? 0) }
         let ended = conditions.filter(\.isOver)
@@ -102,7 +115,7 @@ struct DiagnosedFault {
         guard isOver else { return incident }
         let watched = ended.filter { !$0.isResumed && ($0.cause != .allDown || self.isBlackout) && $0.cause != .absent }
         incident.back = Dictionary(grouping: watched.isEmpty ? ended : watched, by: \.observer).values.map { own in
-            own.map(end).max()!.since(own.map(\.time).min()!)
+            own.map(end).max()!.since(self.firstBack?.time ?? own.map(\.time).min()!)
         }.max()
         return incident
     }

@@ -53,7 +53,10 @@ struct Diagnosis {
         }
         let mirrored = Set(
             pairs.filter { clues[$0].accuses(clues[$1]) && clues[$1].accuses(clues[$0]) }.map { self.root(of: $0.0) })
-        for at in clues.indices where clues[at].isSighting && mirrored.contains(self.root(of: at)) {
+        // Whoever was cut off while a node died finds it dead afterwards, and seems to have missed it all along.
+        let deaths = Set(
+            pairs.filter { clues[$0].cause.endsRun && clues[$1].outlives(clues[$0]) }.map { self.root(of: $0.0) })
+        for at in clues.indices where clues[at].isSighting && mirrored.subtracting(deaths).contains(self.root(of: at)) {
             self.clues[at].isOfNetwork = true
         }
         for (a, b) in pairs {
@@ -91,6 +94,12 @@ extension Clue {
     fileprivate func accuses(_ other: Clue) -> Bool {
         self.subject == other.observer && self.condition.run == other.condition.observerRun
             && [.silent, .killed, .noAnswer].contains(self.cause) && self.span.coincides(with: other.span)
+    }
+
+    /// Whether it shows that the process which the other has missed did end.
+    fileprivate func outlives(_ other: Clue) -> Bool {
+        self.subject == other.subject && self.condition.run == other.condition.run && self.span.touches(other.span)
+            && [.allDown, .diskLost, .stopped].contains(self.cause)
     }
 
     /// Whether it saw the beginning of an absence that the other knows of only in hindsight.

@@ -69,7 +69,8 @@ package struct NodeCondition: Fact {
     func isSameSymptom(as other: NodeCondition) -> Bool {
         guard self.subject == other.subject, self.run == other.run, self.span.touches(other.span) else { return false }
         return self.cause.endsRun && other.cause.endsRun
-            || self.cause == other.cause && self.observer != other.observer && self.span.starts(with: other.span)
+            || self.cause == other.cause && self.observer != other.observer
+                && self.span.starts(with: other.span, within: self.cause == .silent ? TimeSpan.skew : TimeSpan.spread)
     }
 }
 

@@ -39,8 +39,8 @@ struct TimeSpan {
 
     func touches(_ other: TimeSpan) -> Bool { self.gap(to: other) <= Self.skew }
 
-    func starts(with other: TimeSpan) -> Bool {
-        max(self.start, other.start) - min(self.start, other.start) <= Self.spread
+    func starts(with other: TimeSpan, within distance: Nanoseconds = Self.spread) -> Bool {
+        max(self.start, other.start) - min(self.start, other.start) <= distance
     }
 
     /// A mere overlap would also match two faults in quick succession.

@@ -64,7 +64,7 @@ extension CatalogMachine {
             }
         }
         let accepted = self.legacy.dropFirst(first).compactMap(AcceptedLoss.init)
-        return Diagnosis(conditions).faults.map(DiagnosedFault.init).compactMap { fault in
+        return Diagnosis(conditions).faults.map { DiagnosedFault($0) }.compactMap { fault in
             func accounts(_ clues: [Clue]) -> [LegacyRecord.Account] {
                 Set(clues.map(\.condition.filing.incident)).sorted().flatMap { self.legacy[Int($0)].accounts }
             }
