@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import redis
+
 from harness import rivals
 from harness.instructions import CountedCluster
 from harness.nodes import HOST, NODES, TIMEOUT, Cluster, Failure
