@@ -66,7 +66,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .retire: self.retire(&reader)
             case .facts:
                 if let report: Ledger.Report = LedgerCoder.decode(&reader) {
-                    self.ledger.take(report, at: call.time, name: self.name)
+                    self.take(report, at: call.time)
                 }
             case .closeIncidents:
                 for closure: Ledger.Closure in LedgerCoder.decode(&reader) ?? [] {

@@ -15,6 +15,25 @@ extension CatalogMachine {
         self.ledger.availability.follow(self.spaces.spaces.map(\.group.id), now: self.ledger.date(time))
     }
 
+    /// A node that reports a failover does not know its loss. There may be one if its primary was appointed before the ledger began.
+    func take(_ reported: Ledger.Report, at time: WallTime) {
+        var report = reported
+        for (at, failover) in report.facts.failovers.all.enumerated() where !failover.isSupervised {
+            let (group, term) = (failover.key.group, failover.key.term)
+            let bound = self.awaitedLoss(in: group, before: term)
+            report.facts.failovers.all[at].loss =
+                bound.isNone ? .exactly(self.tails.item(of: group, term)?.writes ?? 0) : bound
+        }
+        self.ledger.take(report, at: time, name: self.name)
+    }
+
+    /// What the former primaries that have not reported yet may have lost.
+    private func awaitedLoss(in group: GroupID, before term: Term) -> WriteLoss {
+        let lag = WriteLoss.atMost(self.spaces[group]?.maxLag.writes ?? 0)
+        return (self.records[group]?.silent ?? []).filter { $0.term == term }.reduce(.exactly(0)) { sum, _ in sum + lag
+        }
+    }
+
     /// The command that appoints a primary also records the failover, so no loss can go unrecorded.
     func noteSuccession(in group: GroupID, from before: GroupRecord, at time: WallTime, loss: WriteLoss? = nil) {
         guard self.takesFacts, let record = self.records[group], record.term != before.term,
@@ -24,9 +43,7 @@ extension CatalogMachine {
         guard former != nil || record.term.era != before.term.era else { return }
         var failover = Failover(
             of: group, term: record.term, from: former?.node, to: primary.member.node, at: self.ledger.date(time))
-        let lag = WriteLoss.atMost(self.spaces[group]?.maxLag.writes ?? 0)
-        failover.loss =
-            loss ?? record.silent.filter { $0.term == record.term }.reduce(.exactly(0)) { sum, _ in sum + lag }
+        failover.loss = loss ?? self.awaitedLoss(in: group, before: record.term)
         self.ledger.take(failover, name: self.name(of: group))
         guard loss == nil else { return }
         // The new term answers for those that came to nothing, but a file that is already listed stays where it is.

@@ -29,7 +29,8 @@ final class StateFlips: WorldPart {
     func inject(_ draw: inout Random) {
         let node = self.anyNode(&draw)
         let kind = draw.below(5)
-        let bit = draw.next()
+        // The same flip at two nodes would outvote a third, where only three count.
+        let bit = draw.next() & ~7 | UInt64(node.index & 7)
         guard node.isAwake, self.faults.bound.isMinorityDamaged(with: node) else { return }
         let group: GroupID = kind == 4 ? .system : .default
         // A wrong leader would also answer the clients of nodes without a copy.
