@@ -108,11 +108,13 @@ package final class HealthSurvey: CorePart {
             return [self.absence(ofPeer: at, run: run, self.roster.peers[at].isRefused ? .killed : .silent)]
         }
         guard self.proof.identity.isProven, !self.turn.isStopping, !self.roster.peers[at].isStale else { return [] }
-        return self.roster.peers[at].linkSymptoms(hasCostService: self.service.meter.awaits(node), now: self.now).filter
-        { symptom in
-            // Answers are slow while either node is catching up.
+        let symptoms = self.roster.peers[at].linkSymptoms(
+            hasCostService: self.service.meter.awaits(node), now: self.now)
+        // Answers are slow while either node is catching up.
+        let isSettled = self.roster.hasLasted(self.servesSince ?? self.turn.startedAt, Self.selfCheck)
+        return symptoms.filter { symptom in
             let known = self.book.conditions.causes(of: node)
-            return known.contains(symptom.cause) || !known.contains { $0.kind == .node } && self.roster.hasLasted(self.servesSince ?? self.turn.startedAt, Self.selfCheck)
+            return known.contains(symptom.cause) || isSettled && !known.contains { $0.kind == .node }
         }
     }
 

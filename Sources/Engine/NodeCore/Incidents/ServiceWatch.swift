@@ -79,6 +79,7 @@ package final class ServiceWatch: CorePart {
             self.now - stall.upperBound < ConditionSet.calm, until > stall.lowerBound + Self.waking
         {
             self.waited(in: group, since: stall.lowerBound)
+            if hasFailed { return self.refused(in: group) }
         }
         self.meter.relayed(in: group, since: since, until: until, hasFailed: hasFailed, now: self.book.reading)
     }

@@ -204,6 +204,11 @@ struct ClientSession {
         if !conversation.isIdle {
             monitor?.record(source, since: arrival.nanoseconds, hasFailed: true)
             self.measure(since: arrival, hasFailed: true)
+        } else if withUnsafeTemporaryAllocation(
+            byteCount: 1, alignment: 1, { recv(wire.socket, $0.baseAddress, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) }) > 0
+        {
+            // The session has ended before this request was read.
+            self.measure(since: .now, hasFailed: true)
         }
         return conversation.farewell(
             because: self.reasonForEnd(wire, backend), mayCommit: !backend.isStandby && !self.isStream)
