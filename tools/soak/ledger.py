@@ -11,6 +11,8 @@ from judge import Finding, Span, Write
 
 # The ledger has to list a wait of 1 s. A client also waits for its connection and its own thread.
 FELT_SECONDS = 1.5
+# A planned handover is no fault. It shows in the space's availability, and needs no incident unless it takes this long.
+HANDOVER_SECONDS = 5
 # If no node saw a fault, it is dated from the last sign of life.
 BACKDATING_SECONDS = 1.5
 DELAY_TOLERANCE = 0.2
@@ -59,7 +61,8 @@ class Episode:
         return [each for each in named if incident["cause"] in each.causes] or named or begun[-1:]
 
     def victims(self, strike: Strike) -> list[Write]:
-        return [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
+        felt = [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
+        return [write for write in felt if strike.name != "drain" or write.seconds >= HANDOVER_SECONDS]
 
     def _has_suffered(self, write: Write) -> bool:
         if write.seconds >= FELT_SECONDS:
@@ -68,6 +71,9 @@ class Episode:
 
     def _culprit(self, write: Write) -> Strike | None:
         during = [strike for strike in self.strikes if strike.overlaps(write)]
+        if during and not any(strike.causes for strike in during):
+            # A command can outlast a fault, from which the cluster is then still recovering.
+            during += [strike for strike in self.strikes if strike.causes and strike.began <= write.began]
 
         def rank(strike: Strike) -> tuple[bool, bool, float]:
             # A hung PostgreSQL does nothing to its own node's clients that it does not do to all.
