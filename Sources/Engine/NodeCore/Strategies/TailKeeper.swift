@@ -38,10 +38,14 @@ struct TailFetch {
 
 /// Keeps the writes that a change of primary cut off, and tells the catalog about them.
 package final class TailKeeper: CorePart {
+    private static let patienceForEnds = Nanoseconds.seconds(5)
+
     private let book: IncidentBook
     private let disks: DiskWatch
     private let desk: ClientDesk
     private(set) var reports: TailReports
+    /// For each group that waits to be settled: since when all nodes that have yet to report could have done so.
+    private var audibleSince: [GroupID: Instant] = [:]
 
     init(_ table: GroupTable, book: IncidentBook, disks: DiskWatch, desk: ClientDesk) {
         (self.book, self.disks, self.desk) = (book, disks, desk)
@@ -105,11 +109,19 @@ package final class TailKeeper: CorePart {
     }
 
     /// The ledger calls a loss exact once its former primary has settled, so every node whose clients had a part in it must
-    /// have been heard before.
+    /// have been heard before. One that has answered none of its writes, and has given up the rest, says nothing.
     private func hasCounted(_ group: GroupID) -> Bool {
         guard self.catalog.takesFacts else { return true }
-        return self.differencesFromLedger.isEmpty
-            && self.reports.kept.allSatisfy { $0.group != group || $0.isCounted(by: self.catalog.tails, self.hasEnded) }
+        func isCounted(_ isSilent: (NodeID, Run) -> Bool) -> Bool {
+            self.reports.kept.allSatisfy { $0.group != group || $0.isCounted(by: self.catalog.tails, isSilent) }
+        }
+        let isAudible = isCounted { self.hasEnded($0, $1) || self.roster.isUp($0) }
+        let since = isAudible ? self.audibleSince[group] ?? self.now : nil
+        let isDone =
+            self.differencesFromLedger.isEmpty
+            && (isCounted(self.hasEnded) || self.roster.hasLasted(since, Self.patienceForEnds))
+        self.audibleSince[group] = isDone ? nil : since
+        return isDone
     }
 
     /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write
