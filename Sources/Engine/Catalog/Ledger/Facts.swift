@@ -67,7 +67,12 @@ package struct NodeCondition: Fact {
 
     /// Whether two observers have plainly seen the same thing, which then gets one number.
     func isSameSymptom(as other: NodeCondition) -> Bool {
-        guard self.subject == other.subject, self.run == other.run, self.span.touches(other.span) else { return false }
+        guard self.subject == other.subject, self.run == other.run else { return false }
+        // Each new leader finds a lost disk again, until its node is back.
+        if self.cause == .diskLost, other.cause == .diskLost, other.time <= self.time.later(by: self.back ?? .max) {
+            return true
+        }
+        guard self.span.touches(other.span) else { return false }
         return self.cause.endsRun && other.cause.endsRun
             || self.cause == other.cause && self.observer != other.observer
                 && self.span.starts(with: other.span, within: self.cause == .silent ? TimeSpan.skew : TimeSpan.spread)
