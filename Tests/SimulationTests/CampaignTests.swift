@@ -64,6 +64,7 @@ struct CampaignTests {
         "774400503+nodes=5+strategy=primary-backup+ticks=400+workload=files+faults=nodes",
         "992801872+workload=database+faults=rot,death-after-rot",
         "281220633+workload=files+faults=states",
+        "921207+strategy=primary-backup+workload=hot+faults=rot",
         "920833+strategy=in-sync+reads=lease+workload=files+faults=strategies",
         "920319+strategy=primary-backup+workload=database",
         "910128+strategy=primary-backup+ticks=300+workload=files+faults=traps",

@@ -69,7 +69,9 @@ package struct NodeCondition: Fact {
     func isSameSymptom(as other: NodeCondition) -> Bool {
         guard self.subject == other.subject, self.run == other.run else { return false }
         // Each new leader finds a lost disk again, until its node is back.
-        if self.cause == .diskLost, other.cause == .diskLost, other.time <= self.time.later(by: self.back ?? .max) {
+        if self.cause == .diskLost, other.cause == .diskLost,
+            !self.filing.isClosed || other.time <= self.time.later(by: self.back ?? .max)
+        {
             return true
         }
         guard self.span.touches(other.span) else { return false }

@@ -103,7 +103,11 @@ extension CatalogMachine {
 
     /// Only PostgreSQL's can have one and still be reported, and only a loss would then count twice.
     package func hasLegacyRecord(of failover: Failover) -> Bool {
-        !failover.loss.isNone && self.ledger.facts.failovers[failover.key] == nil
+        let isEarlier = self.ledger.since.map { failover.time < $0 } ?? true
+        let mayHaveLost =
+            self.tails.item(of: failover.key.group, failover.key.term) != nil
+            || self.records[failover.key.group]?.isSettled(failover.key.term) == false
+        return (!failover.loss.isNone || isEarlier && mayHaveLost) && self.ledger.facts.failovers[failover.key] == nil
             && self.legacy.contains {
                 $0.changes.contains { $0.group == failover.key.group && $0.term == failover.key.term }
             }

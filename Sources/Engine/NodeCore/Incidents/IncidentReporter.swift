@@ -78,7 +78,9 @@ package final class IncidentReporter: CorePart {
         guard let since = catalog.ledger.since else { return }
         // After an upgrade, logs and PostgreSQL's records have terms from before the ledger.
         if !catalog.legacy.isEmpty {
-            self.book.outbox.failovers.removeAll { $0.time < since || catalog.hasLegacyRecord(of: $0) }
+            self.book.outbox.failovers.removeAll {
+                $0.isSupervised && $0.time < since || catalog.hasLegacyRecord(of: $0)
+            }
         }
         self.book.outbox.release(to: catalog.ledger.facts)
         let complete = self.completeIncidents()
