@@ -54,7 +54,7 @@ def test_a_moment_is_opened_restored_or_refused(kintsugi, target):
     assert kintsugi(*restore, "--at", first, "--replace")["as_of"] == [{"space": "carts", "time": first}]
     assert carts.read(REDIS) == {1}
     # The restore has waited for the archive, so it can be undone too.
-    replaced = kintsugi("backup", "events", *target)["events"][-1]
+    [replaced] = eventually("the upload of its event", lambda: kintsugi("backup", "events", *target)["events"][1:])
     kintsugi(*restore, "--before", replaced["id"], "--as", "undone")
     assert Keys(kintsugi, "undone").read(REDIS) == {1, 2, 3}
     actions = [action for incident in incidents(kintsugi, "restored") for action in incident["actions"]]
