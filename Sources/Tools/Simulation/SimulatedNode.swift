@@ -39,7 +39,10 @@ final class SimulatedNode {
     /// Counts starts and ends of processes: an event of an earlier life is void.
     var life = 0
     var power = Power.down
-    var isPaused = false
+    var isPaused = false {
+        didSet { self.wasPaused = self.wasPaused || self.isPaused }
+    }
+    private(set) var wasPaused = false
     /// Since when it has run without standing still.
     var awakeSince: Nanoseconds = 0
     /// Events that wait for a paused process.

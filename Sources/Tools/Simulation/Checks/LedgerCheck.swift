@@ -155,7 +155,9 @@ final class LedgerCheck: WorldPart {
 
     private func isRecorded(_ request: Request, in ledger: Ledger) -> Bool {
         // A wait is measured at ticks until it is an interruption, and a stall below half a second goes unnoticed.
-        let slack = Nanoseconds.milliseconds(self.schedule.model[.pause] > 0 ? 550 : 50) + request.wait / 5
+        let slack =
+            Nanoseconds.milliseconds(self.schedule.model[.pause] > 0 || self.nodes[request.node].wasPaused ? 550 : 50)
+            + request.wait / 5
         let isLong = request.wait >= ServiceInterruption.threshold + slack
         return !request.hasFailed && !isLong
             || ledger.facts.interruptions.all.contains { fact in
