@@ -137,7 +137,10 @@ extension Ledger {
             }
         }
         for failover in self.facts.failovers.all where !failover.filing.isClosed || failover.loss == .unknown {
-            guard !failover.loss.isNone || !cases.isEmpty && failover.from != Failover.nobody else { continue }
+            let isConversion = failover.from == failover.to && failover.key.term.numberInEra == 1
+            guard !failover.loss.isNone || !cases.isEmpty && failover.from != Failover.nobody && !isConversion else {
+                continue
+            }
             let felt =
                 handovers[failover.key.group]?.filter { $0.terms.contains(failover.key.term) }.flatMap(\.cases) ?? []
             let found = attribution.faults(behind: failover, felt: felt.filter { $0 < faults.count })
