@@ -26,6 +26,7 @@ NEEDS_FAST := $(if $(BINARY),,build)
 # Each stage has a thousand ports of its own, from BASE_PORT on. All are below the kernel's ephemeral ports.
 BASE_PORT ?= 20000
 LANES ?= 3
+STRATEGIES := $(or $(STRATEGY),consensus in-sync primary-backup)
 WITH_PROGRAM := KINTSUGI='$(abspath $(DEBUG_PROGRAM))' BASE_PORT=$(BASE_PORT)
 SWIFT_TEST := .build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --no-parallel
 PYTEST := $(PYTHON) -B -m pytest --quiet -rfEs
@@ -33,13 +34,13 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
-.PHONY: debug-build test-build units processes simulation console backups postgres differential fuzz fuzz-ports
+.PHONY: debug-build test-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
 	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
 	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
-	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours, and needs root"
+	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours (MINUTES), and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
@@ -55,6 +56,7 @@ help:
 	@echo "Parts of make long (NEWER_POSTGRES=DIR, the programs of a newer PostgreSQL, adds the tests of space upgrade)"
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
+	@echo "  seeds           simulate 3,000 fresh seeds with drawn options (SEED, COUNT)"
 	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server"
 	@echo "  fuzz            fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
 	@echo "  fuzz-ports      send valid requests to every client port for 30 minutes (SECONDS, FUZZ_SEED, ONLY=port, PACE)"
@@ -180,7 +182,7 @@ units: test-build $(PYTHON)
 	$(call run-stages,--jobs $(LANES) $(UNIT_STAGES:%=stage-%) IS_BUILT=1)
 
 long: setup $(PYTHON)
-	$(call run-stages,--jobs 1 $(LONG_STAGES:%=long-%))
+	@$(PYTHON) -B tools/test/long.py $(LOGS) $(MINUTES:%=--minutes %) --stages $(LONG_STAGES) --make $(SUBMAKE) MINUTES=
 
 # Lanes are processes, because these tests block their threads. The simulator is outside them: it knows no real time, and
 # takes what they leave of the processors. Without MAKEFLAGS, this make has job slots of its own.
@@ -246,8 +248,8 @@ stage-test-build: stage-build
 stage-simulation:
 	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
 
-LONG_STAGES := slow-pytest simulation differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses eviction zones soak \
-	ledger-soak postgres-soak apps clients upgrade example docs
+LONG_STAGES := slow-pytest simulation seeds differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses \
+	eviction zones $(foreach soak,soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
@@ -268,6 +270,11 @@ simulation:
 	@tools/setup.sh build
 	ONLY_SIMULATOR=1 tools/swift-test.sh --scratch-path .build/simulator -c release -debug-info-format none \
 		$(if $(ONLY),--filter '$(ONLY)')
+
+seeds:
+	@tools/setup.sh build
+	ONLY_SIMULATOR=1 swift run --scratch-path .build/simulator -c release -debug-info-format none \
+		seeds --draw $(or $(SEED),$(shell date +%s)000) $(or $(COUNT),3000)
 
 # Some two minutes.
 differential: test-build
@@ -319,10 +326,10 @@ postgres: setup $(NEEDS_DEBUG) $(PYTHON)
 	$(WITH_PROGRAM) $(PYTEST) Tests/Postgres
 
 POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(FAST_PROGRAM)'
-postgres-soak: setup $(NEEDS_FAST) $(PYTHON)
-	for strategy in consensus in-sync primary-backup; do \
-		$(POSTGRES_SOAK) --strategy $$strategy --faults kill && $(POSTGRES_SOAK) --strategy $$strategy || exit; \
-	done
+postgres-soak: $(STRATEGIES:%=postgres-soak-%)
+postgres-soak-%: setup $(NEEDS_FAST) $(PYTHON)
+	$(POSTGRES_SOAK) --strategy $* --faults kill
+	$(POSTGRES_SOAK) --strategy $*
 
 eviction: $(NEEDS_FAST) $(PYTHON)
 	for strategy in consensus in-sync primary-backup; do \
@@ -352,16 +359,14 @@ bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'
 
 # Every pair of a kind and a fault, and then MINUTES more, for each strategy. Needs root, for namespaces and mounts.
-soak: setup $(NEEDS_FAST) $(PYTHON)
-	for strategy in $(or $(STRATEGY),consensus in-sync primary-backup); do \
-		$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
-			--all-pairs --minutes $(or $(MINUTES),0) || exit; \
-	done
+soak: $(STRATEGIES:%=soak-%)
+soak-%: setup $(NEEDS_FAST) $(PYTHON)
+	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --all-pairs --minutes $(or $(MINUTES),0)
 
 # Short faults under a light load, so that `make -j3 ledger-soak` can run the strategies side by side.
 LEDGER_FAULTS := cut-off deaf mute no-tcp no-large-packets broken-link freeze kill kill-two kill-all restart drain power-cut \
 	new-disk full-disk frozen-disk hung-backends
-ledger-soak: $(addprefix ledger-soak-,$(or $(STRATEGY),consensus in-sync primary-backup))
+ledger-soak: $(STRATEGIES:%=ledger-soak-%)
 ledger-soak-%: setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --count $(or $(COUNT),100) \
 		--seconds 2 4 --long-seconds 6 8 --load 0.5 --poll 10 \

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import signal
+import subprocess
 import sys
 import time
 from collections import defaultdict
@@ -32,6 +33,15 @@ class Stage:
     wall_seconds: float
     cpu_seconds: float
     is_idle: bool = False
+    commit: str = ""
+
+
+def current_commit() -> str:
+    return subprocess.getoutput("git describe --always --dirty 2> /dev/null") or "an unknown commit"
+
+
+def recorded(folder: Path) -> dict[str, Stage]:
+    return {path.stem: Stage(**json.loads(path.read_text())) for path in folder.glob("*.json")}
 
 
 def minutes(seconds: float) -> str:
@@ -51,7 +61,7 @@ def run(folder: Path, name: str, command: list[str], is_idle: bool) -> int:
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     folder.mkdir(parents=True, exist_ok=True)
     print(f"{name}: started, writing to {folder}/{name}.log", flush=True)
-    began = time.time()
+    began, commit = time.time(), current_commit()
     with (folder / f"{name}.log").open("w") as log:
         streams = [(os.POSIX_SPAWN_DUP2, log.fileno(), stream.fileno()) for stream in (sys.stdout, sys.stderr)]
         child = os.posix_spawnp(command[0], command, os.environ, file_actions=streams, setsigdef=PYTHON_IGNORES)
@@ -60,7 +70,7 @@ def run(folder: Path, name: str, command: list[str], is_idle: bool) -> int:
         ended, status = os.wait()
     times = os.times()
     code = os.waitstatus_to_exitcode(status)
-    stage = Stage(name, code, began, time.time() - began, times.children_user + times.children_system, is_idle)
+    stage = Stage(name, code, began, time.time() - began, times.children_user + times.children_system, is_idle, commit)
     (folder / f"{name}.json").write_text(json.dumps(asdict(stage)))
     print(f"{name}: {'FAILED' if code else 'passed'} after {minutes(stage.wall_seconds)}", flush=True)
     return 1 if code else 0
@@ -99,7 +109,7 @@ def print_failure(folder: Path, stage: Stage) -> None:
 
 
 def report(folder: Path) -> int:
-    stages = [Stage(**json.loads(path.read_text())) for path in folder.glob("*.json")]
+    stages = list(recorded(folder).values())
     if not stages:
         sys.exit("no stage has ended")
     stages.sort(key=lambda stage: stage.began)
