@@ -33,16 +33,16 @@ extension FailoverRecord {
             space.awaited = self.quorum.members.filter { !available.contains($0) }.map(node)
         }
         let isChecked = self.phase == .serving && self.holders.allSatisfy(self.isInService)
-        let services = (self.endings ?? []).map(\.service).filter { $0.term < last.term } + [last]
-        space.failovers = zip(services, services.dropFirst()).map { ended, next in
+        let endings = (self.endings ?? []).filter { $0.service.term < last.term }
+        space.failovers = zip(endings, endings.dropFirst().map(\.service) + [last]).map { ending, next in
+            let ended = ending.service
+            // `next` can be of a later term, because a major upgrade begins one without a failover.
             var failover = Failover(
-                of: group, term: Self.ledgerTerm(next.term), from: node(ended.primary), to: node(next.primary),
+                of: group, term: Self.ledgerTerm(ending.nextTerm), from: node(ended.primary), to: node(next.primary),
                 at: WallTime(nanoseconds: 0))
             if let loss = self.losses.last(where: { $0.ended == ended }) { failover.note(describe(loss)) }
             // Too few witnesses had run throughout to rule out damage, so any copy may yet show more.
-            if !isChecked, self.endings?.contains(where: { $0.service == ended && $0.isDoubtful }) == true {
-                failover.loss = .uncounted
-            }
+            if !isChecked, ending.isDoubtful { failover.loss = .uncounted }
             failover.isSupervised = true
             return failover
         }

@@ -1,3 +1,4 @@
+import AdminAPI
 import Catalog
 import PostgresFailover
 import Replication
@@ -14,6 +15,9 @@ final class ModelLedger {
     private var reviewedAt = Instant(nanoseconds: 0)
     /// The truth: each term that served, and the longest history that its clients heard of.
     private var services: [(term: Int, primary: Int, heard: [ModelRecord])] = []
+    /// The truth: the terms that a major upgrade began.
+    private var upgrades: Set<Int> = []
+
     /// The truth: since when no primary has been appointed and promoted, and how long that took each time.
     private var vacantSince: Instant?
     private var vacancies: [(start: Instant, length: Nanoseconds)] = []
@@ -66,6 +70,7 @@ final class ModelLedger {
     }
 
     private func noteService(_ record: FailoverRecord, now: Reading) {
+        if record.upgrade?.stage == .cloning { self.upgrades.insert(record.term) }
         guard record.phase == .serving else {
             if !self.services.isEmpty { self.vacantSince = self.vacantSince ?? now.instant }
             return
@@ -127,7 +132,8 @@ final class ModelLedger {
         where FailoverRecord.ledgerTerm(next.term) >= first {
             let fact = self.ledger.facts.failovers[
                 Failover.Key(group: .default, term: FailoverRecord.ledgerTerm(next.term))]
-            guard fact?.to == NodeID(UInt32(next.primary)), fact?.from == NodeID(UInt32(ended.primary)) else {
+            let isRecorded = fact?.to == NodeID(UInt32(next.primary)) && fact?.from == NodeID(UInt32(ended.primary))
+            guard self.upgrades.contains(next.term) ? fact == nil : isRecorded else {
                 return
                     "term \(next.term) went from \(ended.primary) to \(next.primary), but the ledger has \(fact as Any)"
             }
