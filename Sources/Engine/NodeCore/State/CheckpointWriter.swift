@@ -123,8 +123,13 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.reached(entry, now: self.now, journalBytes: self.journal.bytes)
         // One at a time: where the disk is so slow that the last is not done, this one is left out.
         guard group.checkpoint.running == nil, group.crashGuard?.awaitsSkipEntry != true else { return }
-        // A state that is made anew has to show itself at one checkpoint; no other is to be under way then.
-        if let divergence = group.divergence, entry.index < divergence.index { return }
+        // A state that is made anew has to show itself at one checkpoint; no other is to be under way then, unless
+        // others wait there for a third opinion: without it they would never come to this replica's checkpoint.
+        if let divergence = group.divergence, entry.index < divergence.index,
+            !group.digests.awaitsMajority(at: entry.index)
+        {
+            return
+        }
         let mark = SnapshotMark(
             index: entry.index, term: entry.term, hash: entry.hash, time: entry.time,
             membership: group.replica.membership(at: entry.index))

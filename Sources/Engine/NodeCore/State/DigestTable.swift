@@ -64,6 +64,12 @@ package struct DigestTable {
         }
     }
 
+    /// Whether they differ, and none of them knows of a majority.
+    func awaitsMajority(at index: LogIndex) -> Bool {
+        self.isDisputed(at: index)
+            && !self.entries.contains { $0.said.index == index && $0.said.standing == .confirmed }
+    }
+
     /// What the voters, and whoever asks, said of the checkpoint at which `own` was made.
     private func comparable(to own: StateDigest, of me: MemberID, _ membership: Membership) -> [Entry] {
         self.entries.filter {
