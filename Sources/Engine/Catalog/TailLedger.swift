@@ -23,8 +23,10 @@ package struct TailLedger: Equatable, Sendable {
 
         /// Acknowledged, or perhaps so.
         package var writes: UInt64 {
-            self.isSkippedCommand ? 1 : self.told.reduce(self.files.map(\.writes).max() ?? 0) { $0 &+ $1.writes }
+            self.isSkippedCommand ? 1 : self.answeredWrites &+ (self.files.map(\.writes).max() ?? 0)
         }
+        /// Those that a node remembers to have acknowledged.
+        var answeredWrites: UInt64 { self.told.reduce(0) { $0 &+ $1.writes } }
         package var bytes: UInt64 { self.files.map(\.bytes).max() ?? 0 }
         /// The nodes that have any of its files, sorted.
         package var holders: [NodeID] { Set(self.files.map(\.node)).subtracting([TailLedger.nobody]).sorted() }

@@ -21,8 +21,11 @@ extension CatalogMachine {
         for (at, failover) in report.facts.failovers.all.enumerated() where !failover.isSupervised {
             let (group, term) = (failover.key.group, failover.key.term)
             let bound = self.awaitedLoss(in: group, before: term)
-            report.facts.failovers.all[at].loss =
-                bound.isNone ? .exactly(self.tails.item(of: group, term)?.writes ?? 0) : bound
+            // Earlier versions settled a loss before all nodes had counted it.
+            let settled = self.tails.item(of: group, term).map {
+                WriteLoss.atMost(max($0.writes, self.spaces[group]?.maxLag.writes ?? 0))
+            }
+            report.facts.failovers.all[at].loss = bound.isNone ? settled ?? bound : bound
         }
         self.ledger.take(report, at: time, name: self.name)
     }
@@ -57,8 +60,11 @@ extension CatalogMachine {
             let heir =
                 terms.contains(term)
                 ? term : self.records[group]?.history.beginnings.first { $0.term >= term }?.term ?? term
+            let (key, item) = (Failover.Key(group: group, term: term), self.tails.item(of: group, term))
+            // A backup's file can list writes that the primary never synced, and so never acknowledged.
+            let isExact = self.ledger.facts.failovers[key]?.loss.count != nil
             self.ledger.count(
-                self.tails.item(of: group, term)?.writes ?? 0, of: Failover.Key(group: group, term: term),
+                (isExact ? item?.answeredWrites : item?.writes) ?? 0, of: key,
                 isComplete: terms.contains(heir) && self.records[group]?.isSettled(heir) == true)
         }
     }

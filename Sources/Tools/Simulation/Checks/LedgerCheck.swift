@@ -33,9 +33,10 @@ final class LedgerCheck: WorldPart {
                 self.factsSince.map { self.now - $0 > .seconds(1) } == true
                 && self.leaders.keys.contains { $0.group == group && $0.term < term }
             self.leaders[Failover.Key(group: group, term: term)] = (node.member.node, self.now, isOwed)
-            // If all nodes die at once, a checkpoint may have taken the term from the logs before any file has it.
+            // If all that saw it die at once, a checkpoint may have taken the term from the logs before any file has it.
+            let witnesses = self.nodes.filter { $0.core?.inspect(group)?.term ?? 0 >= term }
             self.after(.seconds(1)) { [lives = self.nodes.map(\.life)] in
-                if self.nodes.allSatisfy({ $0.life != lives[$0.index] || !$0.isRunning }) {
+                if witnesses.allSatisfy({ $0.life != lives[$0.index] || !$0.isRunning }) {
                     self.leaders[Failover.Key(group: group, term: term)]?.isOwed = false
                 }
             }
