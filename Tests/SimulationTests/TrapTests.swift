@@ -7,6 +7,11 @@ struct TrapTests {
         try seeds.map { try World.run(SimulationOptions(token: "\($0)+\(options)")).traps }
     }
 
+    /// Searches, because any change of timing takes a kept seed away from a rare branch.
+    private static func reaches(_ options: String, _ isReached: (TrapReport) -> Bool) throws -> Bool {
+        try (0..<1000).contains { try Self.run(options, seeds: [$0]).contains(where: isReached) }
+    }
+
     /// The schedule's fourth trap comes when the cluster is founded, and every node has its first read index.
     @Test(arguments: Strategy.allCases, [Workload.writes, .database, .files])
     func oneTrappingCommandNeedsNoOperator(strategy: Strategy, workload: Workload) throws {
@@ -35,15 +40,15 @@ struct TrapTests {
         let reports = try Self.run(options, seeds: 0..<16)
         #expect(reports.allSatisfy { $0.skips <= $0.lossesAccepted })
         #expect(reports.contains { $0.skips == 1 }, "the loss was accepted")
-        #expect(reports.contains { $0.upgrades > 0 && $0.skips == 0 }, "another release ran it")
+        #expect(try Self.reaches(options) { $0.upgrades > 0 && $0.skips == 0 }, "another release ran it")
     }
 
     /// It returns just after the operator's decision. Any later, the leader has trimmed its log and sends a snapshot.
-    @Test(arguments: ["48+strategy=consensus", "166+strategy=in-sync", "8+strategy=primary-backup"])
-    func aReplicaThatRanASkippedCommandRebuildsAtTheSkipEntry(token: String) throws {
-        let options = try SimulationOptions(
-            token: "\(token)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=181")
-        #expect(try World.run(options).traps.missedSkips > 0)
+    @Test(arguments: Strategy.allCases) func aReplicaThatRanASkippedCommandRebuildsAtTheSkipEntry(strategy: Strategy)
+        throws
+    {
+        let options = "strategy=\(strategy.name)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=181"
+        #expect(try Self.reaches(options) { $0.missedSkips > 0 })
     }
 
     @Test(arguments: Strategy.allCases, ["mixed", "database", "files", "placed+nodes=4"])
