@@ -140,6 +140,9 @@ extension NodeCore {
         case .gap(let expected):
             self.effects.events.append(.sequenceGap(group.id, expected: expected, found: block.firstSequence))
             if isOwn { group.origin.resend(toNewLeader: false, now: self.now) }
+            if isOwn, expected < group.origin.firstUnapplied, self.call.index > group.noticedIndex {
+                self.proof.foundForgottenSession()
+            }
             // A guest does so when its next visit begins.
             group.visitor(from: block.origin)?.isDismissed = true
         case .new(let at, var sequence, var commands):

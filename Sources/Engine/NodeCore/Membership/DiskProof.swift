@@ -253,6 +253,16 @@ package final class DiskProof: CorePart {
         self.effects.events.append(.unproven(missing: missing, isNewborn: self.identity.isNewborn))
     }
 
+    /// Only a new run can write again, because the commands that the session waits for will never come.
+    ///
+    /// 1. The disks of A and B are restored from copies, and A's commands are applied.
+    /// 2. C starts with a later term, leads, and replaces their states with its snapshot.
+    func foundForgottenSession() {
+        guard !self.identity.isLost else { return }
+        self.identity.lose()
+        self.effects.events.append(.runBehind(self.configuration.run))
+    }
+
     /// The group's log has a session of a later run of this node.
     func foundLaterSession(_ run: Run) {
         guard !self.identity.isLost else { return }

@@ -112,7 +112,7 @@ package enum NodeEvent: Sendable {
     case restorationEnded
     /// `OutageWatch.outage` is another one.
     case outageChanged
-    /// A node that has promised nothing yet has a number of its run that was its former disk's: it begins anew after it.
+    /// The number of this run was the former disk's, or its session is lost. The node begins a run after the given one.
     case runBehind(Run)
     /// Another process has taken over this node's number while this one was frozen or cut off: it ends, and moves no file.
     case superseded
