@@ -34,6 +34,7 @@ PEERS = {
     "haproxy": "PostgreSQL behind HAProxy",
     "postgres": "PostgreSQL",
     "valkey": "Valkey alone",
+    "replicated": "Valkey with two replicas and `WAIT`",
     "barelog": "barelog",
 }
 
@@ -58,6 +59,8 @@ LOADS = {
     "get64x16": Load("GET, 64 clients, pipeline of 16", "cache", "valkey", "get", 64, 16),
     "set64": Load("SET, 64 clients", "cache", "barelog", "set", 64),
     "set64x16": Load("SET, 64 clients, pipeline of 16", "cache", "barelog", "set", 64, 16),
+    "wait64": Load("SET, 64 clients", "cache", "replicated", "set", 64),
+    "wait64x16": Load("SET, 64 clients, pipeline of 16", "cache", "replicated", "set", 64, 16),
 }
 COUNTED_KEYS = 1000
 
@@ -71,6 +74,8 @@ class Target:
     pids: list[int]
     # Its name in SQL, or its number in Redis.
     database: str
+    # The replicas for which a client has to ask with WAIT.
+    awaited: int = 0
 
 
 class Turn(NamedTuple):
@@ -140,7 +145,7 @@ class Generator:
         before = processor_seconds(target.pids)
         if load.kind == "cache":
             shape = {"op": load.operation, "connections": load.clients, "pipeline": load.pipeline}
-            rate = self.bench(target, port, keys=KEYS, duration=seconds, **shape)["ops_per_s"]
+            rate = self.bench(target, port, keys=KEYS, duration=seconds, wait=target.awaited, **shape)["ops_per_s"]
             requests = rate * seconds
         else:
             words = [f"--builtin={load.operation}", f"--client={load.clients}", f"--time={seconds}"]
@@ -202,6 +207,9 @@ class Contest:
         if name == "barelog":
             rival = rivals.barelog(self._stack)
             return Target(lambda: rival.port, rival.pids, "0")
+        if name == "replicated":
+            rival = rivals.valkey(self._stack, self._options.valkey, "wait")
+            return self._generator.fill(self._kind, Target(lambda: rival.port, rival.pids, "0", awaited=1))
         if name == "valkey":
             rival = rivals.valkey(self._stack, self._options.valkey)
         else:
@@ -293,8 +301,8 @@ def main() -> None:
     parser.add_argument("--base-port", type=int, default=7000)
     options = parser.parse_args()
     loads = [load for name, load in LOADS.items() if name in options.only]
-    if not options.valkey and any(load.peer == "valkey" for load in loads):
-        parser.error("the rows of GET need Valkey: name its server with --valkey")
+    if not options.valkey and any(load.peer in ("valkey", "replicated") for load in loads):
+        parser.error("some rows need Valkey: name its server with --valkey")
     arrangements.raise_on_signals()
     print(arrangements.machine())
     if loads:

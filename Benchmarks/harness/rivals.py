@@ -40,9 +40,9 @@ def _with_children(start: Callable[[], str]) -> Rival:
     return Rival(port, [int(pid) for pid in children.read_text().split() if pid not in before])
 
 
-def valkey(stack: ExitStack, program: str) -> Rival:
-    """Alone, and in memory."""
-    return _with_children(lambda: stack.enter_context(arrangements.redis(program, "alone"))[0])
+def valkey(stack: ExitStack, program: str, form: str = "alone") -> Rival:
+    """`alone` is in memory. `wait` has two replicas, and all three sync each write."""
+    return _with_children(lambda: stack.enter_context(arrangements.redis(program, form))[0])
 
 
 def barelog(stack: ExitStack) -> Rival:
