@@ -1,3 +1,4 @@
+import Catalog
 package import Formats
 package import Replication
 
@@ -167,6 +168,12 @@ package final class PeerWatch: CorePart {
         self.decisions.requestReview()
     }
 
+    /// The catalog can name a new run's term before this node has noticed the end of the run before.
+    private func isAppointed(_ member: MemberID, run: Run, in group: Group) -> Bool {
+        let record = self.catalog.records.ofAppointed(group.id)
+        return record?.term == group.replica.term && record?.primary == GroupRecord.Primary(member: member, run: run)
+    }
+
     /// Takes suspicions back where the peer is there again.
     ///
     /// 1. A leads in its run 4, is killed and back within milliseconds as run 5.
@@ -180,7 +187,7 @@ package final class PeerWatch: CorePart {
                 guard let at = group.suspected.firstIndex(where: { $0.node == peer.member.node }) else { continue }
                 let suspicion = group.suspected[at]
                 if peer.run != suspicion.run, group.replica.leader?.node == peer.member.node,
-                    group.replica.term == suspicion.term
+                    group.replica.term == suspicion.term, !self.isAppointed(peer.member, run: peer.run, in: group)
                 {
                     continue
                 }
