@@ -49,7 +49,9 @@ final class MixedClient {
         let numbered: FilesCommand = if case .removeVersions = command { command } else { .numbered(ticket, command) }
         self.send(numbered) { reply, node in
             if case .refused = reply { throw Violation(.objectsReadable, "\(command) gives \(reply)") }
-            try self.check(at: node)
+            // A rule acts at the end of its entry, which can be after the reply. The next command's check sees it.
+            let isRule = if case .configure(.lifecycle, .some) = command { true } else { false }
+            if !isRule { try self.check(at: node) }
             self.session?.end(ticket)
             self.done += 1
         }
