@@ -61,10 +61,10 @@ extension CatalogMachine {
                 terms.contains(term)
                 ? term : self.records[group]?.history.beginnings.first { $0.term >= term }?.term ?? term
             let (key, item) = (Failover.Key(group: group, term: term), self.tails.item(of: group, term))
-            // A backup's file can list writes that the primary never synced, and so never acknowledged.
-            let isExact = self.ledger.facts.failovers[key]?.loss.count != nil
+            // Files also list writes that the primary never acknowledged, so only a node's own count can widen a loss.
+            let bound = self.ledger.facts.failovers[key]?.loss.bound ?? 0
             self.ledger.count(
-                (isExact ? item?.answeredWrites : item?.writes) ?? 0, of: key,
+                item.map { max($0.answeredWrites, min($0.writes, bound)) } ?? 0, of: key,
                 isComplete: terms.contains(heir) && self.records[group]?.isSettled(heir) == true)
         }
     }
