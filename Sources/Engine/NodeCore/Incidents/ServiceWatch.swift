@@ -11,6 +11,7 @@ package final class ServiceWatch: CorePart {
     private static let patienceForFirstLeader = Nanoseconds.seconds(5)
     /// Requests that come so soon after a stall may have waited in their sockets since it began.
     private static let waking = Nanoseconds.milliseconds(50)
+    private static let maxAdmitted = 16
 
     private let book: IncidentBook
     private let outages: OutageWatch
@@ -46,6 +47,7 @@ package final class ServiceWatch: CorePart {
         guard var since = [entrance.origin.waitingSince(Self.isMeasured), read, queued].compactMap(\.self).min() else {
             return
         }
+        if let admitted = entrance.admitted.first(where: { $0.at >= since }) { since = min(since, admitted.arrival) }
         if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking {
             // Those from before it have been postponed by its length.
             let length = self.roster.presence.isPaused(now: self.now) ? 0 : stall.upperBound - stall.lowerBound
@@ -53,6 +55,12 @@ package final class ServiceWatch: CorePart {
         }
         let allowance = Nanoseconds(entrance.origin.largeBytes) * OriginStream.allowancePerByte
         self.waited(in: id, since: max(since, entrance.workedAt), allowance: allowance)
+    }
+
+    /// A request leaves the queue for admission, and its wait goes on.
+    func admitted(at entrance: Entrance, arrival: Instant) {
+        guard self.now - arrival >= ServiceMeter.slightWait, entrance.admitted.last?.at != self.now else { return }
+        entrance.admitted = entrance.admitted.suffix(Self.maxAdmitted - 1) + [(arrival, self.now)]
     }
 
     /// A request has been waiting, and not for work of its own.

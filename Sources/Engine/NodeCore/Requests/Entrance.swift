@@ -47,6 +47,8 @@ class Entrance {
     final var isWatched = false
     final var worksSince: Instant?
     final var workedAt = Instant(nanoseconds: 0)
+    /// The latest requests that had to wait for admission, oldest first.
+    final var admitted: [(arrival: Instant, at: Instant)] = []
     /// Since when no leader has been known that could be reached.
     final var unservedSince: Instant?
     /// This node turns the space's clients away (`OutageWatch`).

@@ -57,6 +57,9 @@ extension NodeCore {
             guard !isOverdue else { throw .busy }
             self.desk.reply(nothing, to: request.client, .admitted)
             self.desk.accept(request.lane.kind, command, from: request.client, in: group)
+            self.desk.service.admitted(
+                at: group,
+                arrival: Instant(nanoseconds: request.deadline.nanoseconds - self.configuration.requestTimeout))
             self.effects.wantsTurn = true
         } catch {
             if error.isLackOfRoom, !isOverdue, !self.turn.isStopping { return false }
