@@ -47,7 +47,10 @@ package final class ServiceWatch: CorePart {
         guard var since = [entrance.origin.waitingSince(Self.isMeasured), read, queued].compactMap(\.self).min() else {
             return
         }
-        if let admitted = entrance.admitted.first(where: { $0.at >= since }) { since = min(since, admitted.arrival) }
+        // An admitted write gets its date in the next turn.
+        if let admitted = entrance.admitted.first(where: { since - $0.at < ServiceMeter.slightWait }) {
+            since = min(since, admitted.arrival)
+        }
         if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking {
             // Those from before it have been postponed by its length.
             let length = self.roster.presence.isPaused(now: self.now) ? 0 : stall.upperBound - stall.lowerBound
