@@ -14,7 +14,7 @@ import Testing
     }
 
     /// Node 1 leads; it dies with what node 2, the next one, lacks after 100.
-    private func afterALoss() throws -> (CatalogMachine, GroupID, Term) {
+    private func afterALoss(beforeIt: (CatalogMachine) -> Void = { _ in }) throws -> (CatalogMachine, GroupID, Term) {
         let machine = CatalogMachine(hashKey: Self.key)
         var wish = SpaceTable.Wish(name: "clicks", kind: .cache, members: [member(1), member(2), member(3)])
         wish.strategy = .primaryBackup
@@ -26,6 +26,7 @@ import Testing
         }
         change(.succeed(primary(1), .init(index: 0, term: 0), lost: [], isBlind: false))
         let first = machine.records[group]!.term
+        beforeIt(machine)
         change(.vacate)
         change(.succeed(primary(2), .init(index: 100, term: first), lost: [member(1)], isBlind: true))
         return (machine, group, first)
@@ -48,6 +49,28 @@ import Testing
         try machine.snapshot().withUnsafeBytes { try other.restore($0) }
         #expect(other.tails == machine.tails && other.records[group] == machine.records[group])
         #expect(other.tailsJSON().contains("\"id\":\"q-1\",\"space\":\"clicks\",\"incident\":null,\"writes\":39"))
+    }
+
+    @Test func aLowerLagHidesNoLoss() throws {
+        let (machine, group, first) = try self.afterALoss { machine in
+            self.apply(.raise(to: Feature.ledgerFacts.version), to: machine)
+            for writes: UInt64 in [20, 5] {
+                self.apply(.alter(.init(name: "clicks", maxLag: MaxLag(writes: writes))), to: machine)
+            }
+        }
+        #expect(machine.ledger.failovers(of: group).map(\.loss) == [.atMost(50)])
+        let other = CatalogMachine(hashKey: Self.key)
+        try machine.snapshot().withUnsafeBytes { try other.restore($0) }
+        #expect(other.ledger == machine.ledger)
+
+        let file = TailLedger.File(node: NodeID(1), name: "x.tail", writes: 37, bytes: 2100, origins: [NodeID(1)])
+        self.apply(.tail(.kept(file, group, first: 101, term: first)), to: machine)
+        self.apply(.tail(.settled(group, member(1))), to: machine)
+        let end = GroupRecord.LogEnd(index: 200, term: machine.records[group]!.term)
+        for change in [GroupRecord.Change.vacate, .succeed(primary(3), end, lost: [], isBlind: true)] {
+            self.apply(.changeGroups([.init(group, madeOf: machine.records[group]!.version, change)]), to: machine)
+        }
+        #expect(machine.ledger.failovers(of: group).map(\.loss) == [.exactly(37), .atMost(5)])
     }
 
     @Test func whatIsDroppedIsGoneAndItsNumberToo() throws {

@@ -69,6 +69,7 @@ struct CampaignTests {
         "920319+strategy=primary-backup+workload=database",
         "930593+strategy=primary-backup+workload=applications+faults=strategies",
         "930702+strategy=in-sync+workload=files+faults=full-logs",
+        "932064+strategy=in-sync+workload=writes+faults=strategies",
         "930745+nodes=5+strategy=in-sync+reads=lease+workload=files+faults=elections",
         "910128+strategy=primary-backup+ticks=300+workload=files+faults=traps",
         "910143+strategy=primary-backup+reads=lease+workload=pipelined+faults=any-file",

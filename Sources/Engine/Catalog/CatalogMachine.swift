@@ -271,6 +271,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
             space = try spaces.alter(change, version: self.version, nodes: self.register.nodes.map(\.node))
             let parts = spaces.parts(of: space)
             if let before, space.strategy != before.strategy { try self.wish(parts, insteadOf: before.strategy) }
+            if let before, before.strategy == .primaryBackup, space.maxLag.writes < before.maxLag.writes {
+                for part in parts { self.noteLowerLag(in: part.group.id) }
+            }
             if let minCopies = change.minCopies {
                 for part in parts { self.records[part.group.id]?.need(Int(minCopies)) }
             }

@@ -23,16 +23,31 @@ extension CatalogMachine {
             let bound = self.awaitedLoss(in: group, before: term)
             // Earlier versions settled a loss before all nodes had counted it.
             let settled = self.tails.item(of: group, term).map {
-                WriteLoss.atMost(max($0.writes, self.spaces[group]?.maxLag.writes ?? 0))
+                WriteLoss.atMost(max($0.writes, self.lag(in: group, before: term)))
             }
             report.facts.failovers.all[at].loss = bound.isNone ? settled ?? bound : bound
         }
         self.ledger.take(report, at: time, name: self.name)
     }
 
+    /// The most writes by which the primary before this term may have been ahead.
+    private func lag(in group: GroupID, before term: Term) -> UInt64 {
+        let earlier = self.records[group]?.history.beginnings.last { $0.term < term }?.term ?? 0
+        let former = self.ledger.formerLags.first { $0.group == group && $0.term >= earlier }
+        return max(self.spaces[group]?.maxLag.writes ?? 0, former?.writes ?? 0)
+    }
+
+    /// To be called before the change. The catalog never learns when a primary has caught up with a lower limit.
+    func noteLowerLag(in group: GroupID) {
+        guard self.takesFacts, let record = self.records[group] else { return }
+        let writes = self.lag(in: group, before: record.isSettled(record.term) ? record.term + 1 : record.term)
+        self.ledger.formerLags.removeAll { [spaces] in $0.group == group || spaces[$0.group] == nil }
+        self.ledger.formerLags.append(Ledger.FormerLag(group: group, term: record.term, writes: writes))
+    }
+
     /// What the former primaries that have not reported yet may have lost.
     private func awaitedLoss(in group: GroupID, before term: Term) -> WriteLoss {
-        let lag = WriteLoss.atMost(self.spaces[group]?.maxLag.writes ?? 0)
+        let lag = WriteLoss.atMost(self.lag(in: group, before: term))
         return (self.records[group]?.silent ?? []).filter { $0.term == term }.reduce(.exactly(0)) { sum, _ in sum + lag
         }
     }

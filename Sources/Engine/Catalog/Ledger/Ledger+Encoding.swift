@@ -218,6 +218,15 @@ extension Ledger.Closure: LedgerCoded {
     }
 }
 
+extension Ledger.FormerLag: LedgerCoded {
+    static var blank: Self { Self() }
+    mutating func code(_ coder: inout LedgerCoder) {
+        coder.code(&self.group)
+        coder.code(&self.term)
+        coder.code(&self.writes)
+    }
+}
+
 extension Ledger: LedgerCoded {
     static var blank: Self { Self() }
     mutating func code(_ coder: inout LedgerCoder) {
@@ -230,6 +239,7 @@ extension Ledger: LedgerCoded {
         coder.code(&self.reports)
         coder.code(&self.reportedAt)
         coder.code(&self.trueTime)
+        coder.code(&self.formerLags)
     }
 }
 

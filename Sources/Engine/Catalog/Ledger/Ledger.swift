@@ -26,6 +26,13 @@ package struct Ledger: Equatable, Sendable {
         var outages: [Outage] = []
     }
 
+    /// A `max-lag` that was lowered. Primaries up to this term may have acknowledged writes under it.
+    struct FormerLag: Equatable, Sendable {
+        var group = GroupID.default
+        var term: Term = 0
+        var writes: UInt64 = 0
+    }
+
     static let maxIncidents = 10_000
     /// In all closed incidents together.
     static let maxListedFailovers = 32_000
@@ -43,6 +50,8 @@ package struct Ledger: Equatable, Sendable {
     /// The log's time at the latest report, and that node's if it was far earlier.
     var reportedAt = WallTime(nanoseconds: 0)
     var trueTime: WallTime?
+    /// At most one for each space.
+    var formerLags: [FormerLag] = []
 
     package init() {}
 

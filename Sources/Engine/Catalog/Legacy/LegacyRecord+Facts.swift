@@ -115,7 +115,9 @@ extension CatalogMachine {
 
     /// Whether the condition began as a record, or belongs to one. It then ends as one.
     package func hasLegacyRecord(of condition: NodeCondition) -> Bool {
-        self.legacy.contains { record in
+        // A node's absence is over when it reports it, so the answer does not change while it recovers.
+        let absence = TimeSpan(condition.time.earlier(by: condition.window), condition.time)
+        return self.legacy.contains { record in
             guard record.node == condition.subject else { return false }
             if record.accounts.contains(where: { $0.observer == condition.observer && $0.detected == condition.time }) {
                 return true
@@ -123,8 +125,8 @@ extension CatalogMachine {
             return record.kind == .node && condition.cause.kind == .node
                 && record.conditions.contains {
                     $0.isSameSymptom(as: condition)
-                        || condition.cause == .allDown && condition.span.start <= self.ledger.since?.nanoseconds ?? .max
-                            && $0.span.coincides(with: condition.span)
+                        || condition.cause == .allDown && absence.start <= self.ledger.since?.nanoseconds ?? .max
+                            && $0.span.coincides(with: absence)
                 }
         }
     }
