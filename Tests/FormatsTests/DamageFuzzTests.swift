@@ -55,7 +55,7 @@ import Testing
                     records.append(.entry(entry()))
                 }
             }
-            encoder.encode(
+            bytes += encoder.encode(
                 records,
                 ends: [
                     .init(
@@ -63,10 +63,28 @@ import Testing
                         stamp: HardStateStamp(rawValue: number()))
                 ],
                 identity: MemoryJournal.identity, generation: [1, UInt64.max][Int(random.below(2))], sequence: sequence,
-                firstBlock: bytes.count / 4096, segmentBlocks: Int(random.below(1 << 20)), into: &bytes)
+                firstBlock: bytes.count / 4096, segmentBlocks: Int(random.below(1 << 20)))
         }
         let scan = bytes.withUnsafeBytes { SegmentScan($0, identity: MemoryJournal.identity) }
         _ = RecoveredJournal([(1, scan)], isDetailed: true)
+    }
+
+    @Test func aBatchKeepsNothingOfTheOneBefore() {
+        var used = BatchEncoder()
+        for size in [3000, 10, 9000, 3800, 0, 500] {
+            let entry = Entry(
+                group: .default, index: 1, term: 1, time: WallTime(nanoseconds: 1),
+                kind: size > 500 ? .membership : .empty,
+                payload: Array(repeating: 7, count: size), previousHash: .zero, key: MemoryJournal.identity.hashKey)
+            func encode(by encoder: inout BatchEncoder) -> [UInt8] {
+                encoder.encode(
+                    [.entry(entry)], ends: [], identity: MemoryJournal.identity, generation: 1, sequence: UInt64(size),
+                    firstBlock: 0)
+            }
+            var fresh = BatchEncoder()
+            let isEqual = encode(by: &used) == encode(by: &fresh)
+            #expect(isEqual, "\(size) bytes")
+        }
     }
 
     /// Up to four things go wrong at once, whatever they are: what was acknowledged is there, or is a hole with what is known

@@ -10,6 +10,8 @@ package struct BatchEncoder {
     private var kept: [UInt8] = []
     /// What both copies begin with.
     private var head: [UInt8] = []
+    /// The last batch of two blocks, and the most that either has between its frames. Most batches are that small.
+    private var small: (blocks: [UInt8], used: Int) = ([], 0)
     private var lastSeed: (identity: JournalIdentity, generation: UInt64, value: UInt32)?
 
     package init() {}
@@ -61,16 +63,15 @@ package struct BatchEncoder {
         }
     }
 
-    /// Appends the batch's blocks to `out`. O(bytes).
+    /// Returns the batch's blocks. O(bytes).
     /// - Parameters:
     ///   - segmentBlocks: the segment's size, so that a file cut short is known as such; 0 leaves it unsaid.
     ///   - groups: how many the journal has, named or not.
     ///   - namesBatchBefore: `ends` has all groups of which the batch before has records.
     package mutating func encode(
         _ records: [JournalRecord], ends: [GroupEnds], identity: JournalIdentity, generation: UInt64, sequence: UInt64,
-        firstBlock: Int, segmentBlocks: Int = 0, groups: Int = 0, namesBatchBefore: Bool = false,
-        into out: inout [UInt8]
-    ) {
+        firstBlock: Int, segmentBlocks: Int = 0, groups: Int = 0, namesBatchBefore: Bool = false
+    ) -> [UInt8] {
         if self.lastSeed?.generation != generation || self.lastSeed?.identity != identity {
             self.lastSeed = (identity, generation, identity.seed(generation: generation))
         }
@@ -116,15 +117,8 @@ package struct BatchEncoder {
         area.replace(at: 0, littleEndian: CRC32C.of(area[4...], seed: seed))
         area.append(contentsOf: self.headers)
 
-        let start = out.count
-        let length = (primary + copies) * JournalFormat.blockBytes
-        if start == 0 {
-            out = [UInt8](repeating: 0, count: length)
-        } else {
-            out += [UInt8](repeating: 0, count: length)
-        }
-        out.withUnsafeMutableBytes { [payloads, kept] all in
-            let blocks = UnsafeMutableRawBufferPointer(rebasing: all[start...])
+        var out = self.emptyBlocks(primary + copies)
+        out.withUnsafeMutableBytes { [payloads, kept] blocks in
             let second = primary * JournalFormat.blockPayload
             Self.spread(area, from: 0, over: blocks)
             Self.spread(payloads, from: headerBytes, over: blocks)
@@ -138,6 +132,21 @@ package struct BatchEncoder {
                 ).write(around: block, of: blocks, seed: seed)
             }
         }
+        if primary + copies == 2 { self.small = (out, headerBytes + self.payloads.count) }
+        return out
+    }
+
+    /// Zeros, apart from the frames.
+    private mutating func emptyBlocks(_ count: Int) -> [UInt8] {
+        let length = count * JournalFormat.blockBytes
+        guard self.small.blocks.count == length else { return [UInt8](repeating: 0, count: length) }
+        var blocks = exchange(&self.small.blocks, with: [])
+        blocks.withUnsafeMutableBufferPointer { [used = self.small.used] bytes in
+            for start in stride(from: JournalFormat.frameBytes, to: length, by: JournalFormat.blockBytes) {
+                bytes.extracting(start..<start + used).update(repeating: 0)
+            }
+        }
+        return blocks
     }
 
     /// - Parameter offset: counts only the bytes between the frames.

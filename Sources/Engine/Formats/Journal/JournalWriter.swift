@@ -238,11 +238,10 @@ package struct JournalWriter: Sendable {
                 group: self.groups[at].group, before: self.groups[at].endBefore.take() ?? self.groups[at].end,
                 after: self.groups[at].end, stamp: HardStateStamp(self.groups[at].hardState ?? .initial))
         }
-        var bytes: [UInt8] = []
-        self.encoder.encode(
+        let bytes = self.encoder.encode(
             records, ends: ends, identity: self.identity, generation: self.segments[segment].generation,
             sequence: self.nextSequence, firstBlock: block, segmentBlocks: self.currentBlocks,
-            groups: self.groups.count, namesBatchBefore: true, into: &bytes)
+            groups: self.groups.count, namesBatchBefore: true)
         self.nextSequence += 1
         self.touched = touched
         self.blocksSinceAllNamed =
