@@ -91,6 +91,18 @@ import Testing
         #expect((0..<40).allSatisfy { cluster.replies[ClientID(10 + $0)]?.count == 1 }, "each has one answer")
     }
 
+    @Test func aReadBehindOneOfADroppedSpaceIsAnswered() {
+        let cluster = self.started()
+        self.create("sessions", through: 1, of: cluster)
+        #expect(cluster.run(.seconds(1)) { cluster.leaders(self.space).count == 1 })
+        cluster.submit(.wait, 1, NodeCore.waitRequest(replicas: 9, timeoutMilliseconds: 500), 7)
+        cluster.submit(1, get: "k", client: 7)
+        self.get(through: 1, of: cluster)
+        cluster.submit(1, get: "k", client: 7)
+        self.drop("sessions", through: 1, of: cluster)
+        #expect(cluster.run(.seconds(2)) { cluster.replies[7]?.count == 4 })
+    }
+
     @Test("a space dropped while a node is away goes there too, when it is back; its journal remembers that")
     func goesWhereItWasAway() {
         let cluster = self.started()

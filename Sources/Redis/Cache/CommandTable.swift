@@ -92,9 +92,14 @@ package enum CommandTable {
     package static func spec(_ id: CommandID) -> CommandSpec { self.byID[Int(id.rawValue)]! }
 
     /// Names of up to 16 bytes as two words, lower case: compared and hashed without a String.
-    private struct Name: Hashable {
+    private struct Name: Equatable {
+        static let bucketBits: UInt64 = 10
+
         var low: UInt64 = 0
         var high: UInt64 = 0
+
+        /// The table is fixed, so its hash needs no secret key.
+        var bucket: Int { Int(((self.low ^ self.high) &* 0x9e37_79b9_7f4a_7c15) >> (64 - Self.bucketBits)) }
 
         init?(_ bytes: UnsafeRawBufferPointer) {
             guard bytes.count > 0, bytes.count <= 16 else { return nil }
@@ -106,10 +111,12 @@ package enum CommandTable {
         }
     }
 
-    private static let byName: [Name: CommandSpec] = {
-        var table: [Name: CommandSpec] = [:]
+    private static let byName: [[(name: Name, spec: CommandSpec)]] = {
+        var table: [[(name: Name, spec: CommandSpec)]] = Array(repeating: [], count: 1 << Name.bucketBits)
         for spec in specs where spec.kind != .internal {
-            spec.name.withUTF8Buffer { if let name = Name(UnsafeRawBufferPointer($0)) { table[name] = spec } }
+            spec.name.withUTF8Buffer {
+                if let name = Name(UnsafeRawBufferPointer($0)) { table[name.bucket].append((name, spec)) }
+            }
         }
         return table
     }()
@@ -122,7 +129,7 @@ package enum CommandTable {
         guard let name = Name(bytes) else {
             return self.longNamed.first { $0.name.utf8CodeUnitCount == bytes.count && spells(bytes, $0.name) }
         }
-        return self.byName[name]
+        return self.byName[name.bucket].last { $0.name == name }?.spec
     }
 }
 

@@ -71,6 +71,8 @@ package final class RedisServer {
     let discovery = Discovery()
     private(set) lazy var trackers = Trackers(self)
     private(set) var connections: [ConnectionID: RedisConnection] = [:]
+    /// A run of replies looks its connection up once.
+    private var lastAnswered: RedisConnection?
     private var dirty: [RedisConnection] = []
     /// What the connections hold: see `RedisConnection.heldBytes`.
     private(set) var clientBytes = 0
@@ -202,7 +204,8 @@ package final class RedisServer {
 
     /// An operation's reply. Bytes are copied.
     package func deliver(_ reply: UnsafeRawBufferPointer, to id: ConnectionID) {
-        if let connection = self.connections[id] { return connection.deliver(reply) }
+        if self.lastAnswered?.id != id { self.lastAnswered = self.connections[id] }
+        if let connection = self.lastAnswered { return connection.deliver(reply) }
         if let clients = self.speakers[id] { self.listenersNoted(reply, clients) }
     }
 
@@ -325,6 +328,7 @@ package final class RedisServer {
 
     func closed(_ connection: RedisConnection) {
         guard self.connections.removeValue(forKey: connection.id) != nil else { return }
+        self.lastAnswered = nil
         self.discovery.sentinelClients[connection.id] = nil
         self.unsubscribe(connection)
         self.endWaiting(connection, takesNothing: true)

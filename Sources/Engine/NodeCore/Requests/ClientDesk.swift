@@ -134,9 +134,7 @@ package final class ClientDesk: CorePart {
         if self.book.hasServed { self.book.notice(self.book.own(.stalled, window: late)) }
         for group in self.table.groups as [Entrance] + self.table.guests {
             group.origin.postpone(by: late, now: self.now)
-            for at in group.reads.batches.indices {
-                group.reads.batches[at].created = min(self.now, group.reads.batches[at].created + late)
-            }
+            for batch in group.reads.batches { batch.created = min(self.now, batch.created + late) }
             for at in group.largeWrites.indices { group.largeWrites[at].until = group.largeWrites[at].until + late }
             if let since = group.unservedSince { group.unservedSince = since + late }
         }
@@ -166,13 +164,7 @@ package final class ClientDesk: CorePart {
             group.machine.abandonRead()
             group.isReadPaused = false
         }
-        while let batch = group.reads.batches.first, isOld(batch) {
-            for item in batch.items[batch.next...] {
-                group.reads.answered(1)
-                self.deliver(.notRead, to: item.client, of: .read)
-            }
-            group.reads.removeFirst()
-        }
+        while let batch = group.reads.batches.first, isOld(batch) { self.refuseOldestReads(at: group) }
         // What waits at this node, where it leads, is not lost.
         if let served = group.servedBy, served.leader != self.configuration.me.node,
             self.roster.isWithinReach(served.leader),
@@ -181,10 +173,9 @@ package final class ClientDesk: CorePart {
             self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: question))))
         }
         // A guest's visit loses nothing without ending.
-        for at in group.reads.batches.indices where group.copy != nil {
-            let batch = group.reads.batches[at]
+        for batch in group.reads.batches where group.copy != nil {
             if batch.ticket != 0, batch.index == nil, self.now - batch.asked > self.roster.patienceForAnswer {
-                group.reads.batches[at].ticket = 0
+                batch.ticket = 0
             }
         }
     }
@@ -200,10 +191,7 @@ package final class ClientDesk: CorePart {
             self.deliver(mayTakeEffect ? .unknown : .notWritten, to: client, of: .write)
         }
         for waiting in group.largeWrites { self.release(waiting.client) }
-        while let batch = group.reads.batches.first {
-            for item in batch.items[batch.next...] { self.deliver(.notRead, to: item.client, of: .read) }
-            group.reads.removeFirst()
-        }
+        while !group.reads.batches.isEmpty { self.refuseOldestReads(at: group) }
         for wait in self.waits.all where wait.group == group.id {
             self.deliver(.copies(wait.best), to: wait.client, of: .wait)
         }
@@ -221,11 +209,12 @@ package final class ClientDesk: CorePart {
 
     /// An answer would tell the reader that the pages which it has are current.
     func refuseReads(ofPagesAt guest: Guest) {
-        while let batch = guest.reads.batches.first {
-            guest.reads.answered(batch.items.count - batch.next)
-            guest.reads.removeFirst()
-            for item in batch.items[batch.next...] { self.deliver(.notRead, to: item.client, of: .read) }
-        }
+        while !guest.reads.batches.isEmpty { self.refuseOldestReads(at: guest) }
+    }
+
+    /// They leave the queue first, as a reply can let another read in.
+    private func refuseOldestReads(at group: Entrance) {
+        for client in group.reads.abandonFirst() { self.deliver(.notRead, to: client, of: .read) }
     }
 
     /// How many held reads of a client may go with the write behind them; nil: none now.

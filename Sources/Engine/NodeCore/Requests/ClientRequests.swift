@@ -7,32 +7,44 @@ struct ClientRequests {
     /// The total of requests that wait for earlier ones of the same client.
     private(set) var held = (count: 0, bytes: 0)
 
+    /// A run of requests or replies looks its client up once.
+    private var latest: (id: ClientID, client: Client)?
+
     subscript(client: ClientID) -> Client? { self.clients[client] }
+
+    private mutating func find(_ id: ClientID) -> Client? {
+        if self.latest?.id != id { self.latest = self.clients[id].map { (id, $0) } }
+        return self.latest?.client
+    }
+
+    private mutating func findOrAdd(_ id: ClientID) -> Client {
+        if let client = self.find(id) { return client }
+        let client = Client()
+        self.clients[id] = client
+        return client
+    }
 
     /// Returns false if it has to wait for the client's earlier requests.
     mutating func startIfFree(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
-        func start(_ slot: inout Client) -> Bool {
-            guard slot.held.isEmpty, slot.admits(kind, in: group) else { return false }
-            slot.start(kind, in: group)
-            return true
-        }
-        return start(&self.clients[client, default: Client()])
+        let slot = self.findOrAdd(client)
+        guard slot.held.isEmpty, slot.admits(kind, in: group) else { return false }
+        slot.start(kind, in: group)
+        return true
     }
 
     mutating func start(_ kind: RequestKind, from client: ClientID, in group: GroupID) {
-        self.clients[client, default: Client()].start(kind, in: group)
+        self.findOrAdd(client).start(kind, in: group)
     }
 
     /// - Returns: whether the client has held requests, or nil if it is gone.
     mutating func finish(_ kind: RequestKind?, of client: ClientID, index: LogIndex) -> Bool? {
-        guard let at = self.clients.index(forKey: client) else { return nil }
-        return self.clients.values[at].finish(kind, index: index)
+        self.find(client)?.finish(kind, index: index)
     }
 
     mutating func hold(
         _ kind: RequestKind, _ command: UnsafeRawBufferPointer, from client: ClientID, for group: GroupID
     ) {
-        self.clients[client, default: Client()].held.append(kind, command, for: group)
+        self.findOrAdd(client).held.append(kind, command, for: group)
         self.held.count += 1
         self.held.bytes += command.count
     }
@@ -54,6 +66,7 @@ struct ClientRequests {
 
     mutating func remove(_ client: ClientID) -> Client? {
         guard let slot = self.clients.removeValue(forKey: client) else { return nil }
+        self.latest = nil
         self.held.count -= slot.held.count
         self.held.bytes -= slot.held.byteCount
         return slot
@@ -66,7 +79,7 @@ struct ClientRequests {
 }
 
 /// A client's connection, as far as the order of its requests goes.
-struct Client {
+final class Client {
     /// Where its requests under way go. Those for another group wait for their answers, so replies and effects keep their
     /// order.
     var group = GroupID.default
@@ -80,7 +93,7 @@ struct Client {
     /// Waits for its earlier requests of the other kind.
     var held = HeldRequests()
 
-    fileprivate mutating func start(_ kind: RequestKind, in group: GroupID) {
+    fileprivate func start(_ kind: RequestKind, in group: GroupID) {
         if self.group != group { (self.group, self.lastWriteIndex) = (group, 0) }
         switch kind {
         case .write: self.writes += 1
@@ -90,7 +103,7 @@ struct Client {
     }
 
     /// - Returns: whether requests are held.
-    fileprivate mutating func finish(_ kind: RequestKind?, index: LogIndex) -> Bool {
+    fileprivate func finish(_ kind: RequestKind?, index: LogIndex) -> Bool {
         switch kind {
         case .write:
             self.writes -= 1

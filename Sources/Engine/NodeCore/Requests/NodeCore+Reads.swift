@@ -23,23 +23,16 @@ extension NodeCore {
     func serveReads(_ group: Group) {
         guard group.hasState, !group.isMidEntry else { return }
         self.call.budget = self.configuration.maxTurnWork
-        while let index = group.reads.batches.first?.index, index <= group.appliedIndex,
+        while let batch = group.reads.batches.first, let index = batch.index, index <= group.appliedIndex,
             group.replica.isOfLeader(through: index)
         {
-            // Taken out so that delivering a reply, which may let held requests in, finds the queue unlocked.
-            var batch = ReadQueue.Batch()
-            swap(&batch, &group.reads.batches[0])
-            let queries = batch.bytes
-            let isDone = queries.withUnsafeBytes { self.serve(&batch, $0, in: group) }
-            _ = consume queries
-            swap(&batch, &group.reads.batches[0])
-            guard isDone else { return }
+            guard batch.bytes.withUnsafeBytes({ self.serve(batch, $0, in: group) }) else { return }
             group.reads.removeFirst()
         }
     }
 
     /// False where the item at `batch.next` needs a later time than the state's, or the next turn.
-    private func serve(_ batch: inout ReadQueue.Batch, _ queries: UnsafeRawBufferPointer, in group: Group) -> Bool {
+    private func serve(_ batch: ReadQueue.Batch, _ queries: UnsafeRawBufferPointer, in group: Group) -> Bool {
         let machine = group.machine
         let isAnnounced = batch.next < batch.items.count && machine.wantsReadsAnnounced
         if isAnnounced {

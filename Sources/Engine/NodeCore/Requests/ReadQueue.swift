@@ -11,7 +11,8 @@ struct ReadQueue {
         var count: Int
     }
 
-    struct Batch {
+    /// A class, because the queue would copy a value at each access.
+    final class Batch {
         /// 0 while none was asked for.
         var ticket: UInt64 = 0
         var index: LogIndex?
@@ -33,20 +34,15 @@ struct ReadQueue {
 
         static var lengthBytes: Int { 4 }
 
-        fileprivate mutating func add(_ command: UnsafeRawBufferPointer, for client: ClientID) {
+        fileprivate func add(_ command: UnsafeRawBufferPointer, for client: ClientID) {
             self.bytes.append(littleEndian: UInt32(command.count))
             self.items.append(Item(client: client, offset: self.bytes.count, count: command.count))
             self.bytes.append(contentsOf: command)
         }
 
-        /// One mutating call, because reading a field through the queue would copy the batch.
-        fileprivate mutating func addIfGathering(_ command: UnsafeRawBufferPointer, for client: ClientID) -> Bool {
-            guard self.ticket == 0, self.index == nil, self.guest == nil else { return false }
-            self.add(command, for: client)
-            return true
-        }
+        fileprivate var isGathering: Bool { self.ticket == 0 && self.index == nil && self.guest == nil }
 
-        mutating func removeAll() {
+        fileprivate func removeAll() {
             self.ticket = 0
             self.index = nil
             self.bytes.removeAll(keepingCapacity: true)
@@ -58,19 +54,15 @@ struct ReadQueue {
     }
 
     /// Asked for or to be asked for, oldest first. The last may still be gathering (`ticket` 0).
-    var batches: Deque<Batch> = []
+    private(set) var batches: Deque<Batch> = []
     private var spare: [Batch] = []
     private(set) var count = 0
     /// Of all batches.
     private(set) var byteCount = 0
 
     mutating func append(_ command: UnsafeRawBufferPointer, for client: ClientID, now: Instant) {
-        guard !self.batches.isEmpty, self.batches[self.batches.count - 1].addIfGathering(command, for: client) else {
-            self.beginBatch(now: now)
-            return self.add(command, for: client)
-        }
-        self.count += 1
-        self.byteCount += command.count
+        if self.batches.last?.isGathering != true { self.beginBatch(now: now) }
+        self.add(command, for: client)
     }
 
     /// A guest's, in a batch of their own.
@@ -101,7 +93,7 @@ struct ReadQueue {
     }
 
     private mutating func beginBatch(now: Instant) {
-        var batch = self.spare.popLast() ?? Batch()
+        let batch = self.spare.popLast() ?? Batch()
         batch.created = now
         self.batches.append(batch)
     }
@@ -123,24 +115,32 @@ struct ReadQueue {
     var unasked: Int? { self.batches.firstIndex { $0.ticket == 0 && $0.index == nil } }
 
     mutating func answer(_ ticket: UInt64, _ index: LogIndex) {
-        for at in self.batches.indices where self.batches[at].ticket == ticket { self.batches[at].index = index }
+        for batch in self.batches where batch.ticket == ticket { batch.index = index }
     }
 
     /// No index for this ticket: ask again.
     mutating func fail(_ ticket: UInt64) {
-        for at in self.batches.indices where self.batches[at].ticket == ticket && self.batches[at].index == nil {
-            self.batches[at].ticket = 0
+        for batch in self.batches where batch.ticket == ticket && batch.index == nil {
+            batch.ticket = 0
         }
     }
 
     mutating func failAll() {
-        for at in self.batches.indices where self.batches[at].index == nil { self.batches[at].ticket = 0 }
+        for batch in self.batches where batch.index == nil { batch.ticket = 0 }
     }
 
     mutating func answered(_ count: Int) { self.count -= count }
 
+    /// Gives up the oldest batch, and returns the client of each of its unanswered reads.
+    mutating func abandonFirst() -> [ClientID] {
+        let clients = self.batches[0].items[self.batches[0].next...].map(\.client)
+        self.count -= clients.count
+        self.removeFirst()
+        return clients
+    }
+
     mutating func removeFirst() {
-        var batch = self.batches.removeFirst()
+        let batch = self.batches.removeFirst()
         self.byteCount -= batch.bytes.count - Batch.lengthBytes * batch.items.count
         if self.spare.count < 4, batch.bytes.capacity <= 1 << 20 {
             batch.removeAll()
