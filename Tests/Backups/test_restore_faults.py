@@ -1,6 +1,5 @@
 """Restores that are interrupted, lack memory or meet another PostgreSQL. SEED repeats a run."""
 
-import itertools
 import os
 import random
 import signal
@@ -15,6 +14,7 @@ from harness.testing import BINARY, PORT, Command, one_node, three_nodes
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
 SAVED, LIVE = items(f"saved-{SEED}"), items(f"live-{SEED}")
 WORDS = ["--space", "shop", "--replace"]
+MOST_RESTORES = 500
 
 
 @pytest.fixture(scope="module")
@@ -36,11 +36,18 @@ def test_an_interruption_at_any_step_leaves_the_old_or_the_new_data(tmp_path, sh
     generator, outcomes = random.Random(SEED), []
     with one_node(tmp_path / "k", PORT) as kintsugi:
         space = backed_up(kintsugi, tmp_path / "b", kind)
-        for step in itertools.count(1):
+        step = 0
+        for _ in range(MOST_RESTORES):
+            step += 1
             with restoring(kintsugi, shim, tmp_path / "b", *WORDS, PAUSE_AFTER_STEP=step) as restore:
                 if not restore.has_paused():
                     assert restore.finish()[0] == 0
-                    break
+                    if any(outcomes):
+                        break
+                    # A restore after a killed one takes more steps, to clean up. So the count can jump over the swap.
+                    space.write(LIVE)
+                    step -= 2
+                    continue
                 restore.send_signal(generator.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGTERM]))
                 code, said = restore.finish()
             # It also waits for a swap that was under way.
