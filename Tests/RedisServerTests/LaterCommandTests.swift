@@ -80,7 +80,7 @@ struct LaterCommandDifferentialTests {
         let (theirs, ours) = (try reference.connect(), try server.connect())
         for socket in [theirs, ours] { _ = try self.ask(socket, ["hello \(version)", "set text x"]) }
         var generator = Generator(random: Random(seed: DifferentialTests.seed + UInt64(version)!))
-        for _ in 0..<50 {
+        for _ in 0..<100 {
             let lines = (0..<100).map { _ in generator.next() }
             for (line, (expected, given)) in try zip(lines, zip(self.ask(theirs, lines), self.ask(ours, lines))) {
                 // Here the first number is 1: nothing is acknowledged before it is on a disk.

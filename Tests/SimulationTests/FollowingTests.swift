@@ -9,6 +9,8 @@ import Testing
         #expect(reports.contains { $0.endedLeases > 0 })
     }
 
+    /// None is planted for the rule that an open is noted before it is asked for. That bug needs a replacement and a
+    /// report within one slow answer, which sixty seeds do not bring about.
     @Test(arguments: FollowingBug.allCases)
     func aPlantedBugIsCaught(bug: FollowingBug) {
         let expected: Set<FollowingViolation> =
