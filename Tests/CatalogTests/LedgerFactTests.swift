@@ -55,6 +55,20 @@ import Testing
             window: .seconds(window), ceased: .seconds(length), back: .seconds(length))
     }
 
+    @Test func anIncidentStaysOpenWhileItsRequestsStillWait() {
+        var (meter, facts) = (ServiceMeter(me: NodeID(1), run: 1), FactSet())
+        facts.conditions.take(self.condition(.silent, of: 3, by: 1, at: 100, window: 0, length: 2))
+        meter.waited(
+            in: .default, since: self.reading(100).instant, threshold: 0, for: [NodeID(3)], now: self.reading(120))
+        let seen = [120, 125].flatMap { (second: UInt64) in
+            for fact in meter.takeNews(now: self.reading(second).instant) { facts.interruptions.take(fact) }
+            self.apply(.facts(Ledger.Report(of: NodeID(1), seen: 0, facts)), at: second)
+            return self.catalog.incidents(present: [NodeID(1)])
+        }
+        #expect(seen.map(\.state) == [.open, .repaired])
+        #expect(seen.map(\.back) == [nil, .seconds(2)])
+    }
+
     private func totals(days: UInt64, at second: UInt64) -> ServiceTotals {
         self.catalog.ledger.availability.totals(of: .default, days: days, now: self.reading(second).wall)
     }

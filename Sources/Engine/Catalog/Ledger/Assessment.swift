@@ -2,6 +2,9 @@ package import Replication
 
 /// The facts of one incident that is not closed, and its line as they stand.
 package struct Assessment {
+    /// While requests go on waiting for so long, service is not restored, even if the fault has ended.
+    private static let longWait = Nanoseconds.seconds(5)
+
     /// Nil for interruptions that are too slight for a line.
     package private(set) var incident: Incident?
     package let conditions: [NodeCondition]
@@ -48,9 +51,10 @@ package struct Assessment {
         if !isOut, !witness.isEmpty || incident.blackout != nil {
             incident.outage = saturating(incident.blackout ?? 0, Self.length(of: witness))
         }
-        if isOut { incident.back = nil }
+        let isWaiting = awaited.contains { $0.longestWait >= Self.longWait }
+        if isOut || isWaiting { incident.back = nil }
         // A lost disk stays open until its contents are back, although another node took over long before.
-        if incident.repair != nil, incident.cause != .diskLost { incident.state = .repaired }
+        if incident.repair != nil, incident.cause != .diskLost, !isWaiting { incident.state = .repaired }
         self.incident = incident
     }
 
