@@ -369,7 +369,7 @@ LEDGER_FAULTS := cut-off deaf mute no-tcp no-large-packets broken-link freeze ki
 ledger-soak: $(STRATEGIES:%=ledger-soak-%)
 ledger-soak-%: setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --count $(or $(COUNT),100) \
-		--seconds 2 4 --long-seconds 6 8 --load 0.5 --poll 10 \
+		--plain --seconds 2 4 --long-seconds 6 8 --load 0.5 --poll 10 \
 		--kinds cache database postgres small-objects --faults $(LEDGER_FAULTS)
 
 leases: setup $(NEEDS_FAST) $(PYTHON)

@@ -12,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NoReturn, Self
 
@@ -148,6 +149,17 @@ class RoutedCluster(Cluster):
         """Drops the packets between nodes that match one of these nftables expressions, and no others."""
         rules = "".join(f"{match} drop; " for match in matches)
         run("nft", f"flush ruleset; table ip soak {{ chain cut {{ type filter hook forward priority 0; {rules}}}; }}")
+
+    @contextlib.contextmanager
+    def narrowed(self, node: int, megabits: int) -> Iterator[None]:
+        """Limits the node's link in each direction."""
+        ends = {f"node{node}": ["tc"], "eth0": ["tc", "-n", f"node{node}"]}
+        limit = ["tbf", "rate", f"{megabits}mbit", "burst", f"{max(16, megabits)}kb", "latency", "20ms"]
+        with contextlib.ExitStack() as stack:
+            for device, tc in ends.items():
+                run(*tc, "qdisc", "add", "dev", device, "root", *limit)
+                stack.callback(run, *tc, "qdisc", "del", "dev", device, "root")
+            yield
 
     def attempt(self, *words: object, at: int, seconds: float = TIMEOUT) -> subprocess.CompletedProcess[str]:
         """Runs a command, which may fail but has to end."""

@@ -15,6 +15,7 @@ from judge import (
     judge_account,
     judge_admission,
     judge_loss,
+    judge_pauses,
 )
 
 OPEN = [{"state": "closed"}, {"state": "open"}]
@@ -150,3 +151,20 @@ def test_a_loss_has_to_be_allowed(quarantined, may_quarantine, may_vanish, expec
 
 def test_doubled_items():
     assert doubled(["a", "b", "a"]) == {"a"}
+
+
+def pauses(*writes, stalls=()):
+    return [finding.text for finding in judge_pauses({"cache": writes}, [1, 2], 7, stalls)]
+
+
+def test_refusals_and_waits_at_healthy_nodes_add_up_to_a_pause():
+    history = [Write(0, 1, True, 1), Write(2, 2.1, False, 1), Write(4, 6, False, 2), Write(6, 10, True, 1)]
+    assert pauses(*history) == ["healthy nodes did not serve cache for 8.0 s; the bound is 7.0 s"]
+    assert not pauses(*history, Write(4, 5, True, 2))
+    assert not pauses(*history, stalls=[Span(3, 5)])
+
+
+def test_time_at_the_faulty_node_or_between_writes_is_no_pause():
+    assert not pauses(Write(0, 1, True, 1), Write(20, 21, True, 1))
+    assert not pauses(Write(0, 1, False, 2), Write(1, 9, False, 3), Write(9, 17, True, 3))
+    assert not pauses(Write(0, 1, False, 2), Write(1, 9, False, 3), Write(9, 9.1, True, 1))

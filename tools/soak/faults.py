@@ -13,6 +13,7 @@ from random import Random
 from harness.network import RoutedCluster, host
 from harness.nodes import NODES, eventually
 from harness.sickness import Disk, children, postmaster, stopped
+from sizes import magnitude
 
 BACKUP_DISK_MEGABYTES = 4000
 
@@ -36,6 +37,10 @@ class Scene:
     def nodes(self) -> list[int]:
         """Those that the fault hits."""
         return [(self.node - 1 + step) % len(NODES) + 1 for step in range(self.fault.width)]
+
+    @property
+    def healthy(self) -> list[int]:
+        return [node for node in NODES if node not in self.nodes]
 
     @property
     def data(self) -> Path:
@@ -63,6 +68,8 @@ class Fault:
     destroys: bool = False
     # No other command runs beside it.
     is_command: bool = False
+    # The longest pause at healthy nodes, in seconds, by the fault model. None if it takes the majority.
+    pause: float | None = 3
 
 
 def packets(*matches: str) -> Injection:
@@ -208,8 +215,11 @@ FAULTS = {
         width=2,
         ends_process=True,
         is_long=True,
+        pause=None,
     ),
-    "kill-all": Fault(downtime(lambda scene: scene.cluster.kill(*NODES)), ("all down",), width=3, ends_process=True),
+    "kill-all": Fault(
+        downtime(lambda scene: scene.cluster.kill(*NODES)), ("all down",), width=3, ends_process=True, pause=None
+    ),
     "restart": Fault(downtime(lambda scene: scene.cluster.stop(scene.node)), ("stopped",), ends_process=True),
     "new-disk": Fault(readmission(empty_disk), ("disk lost",), ends_process=True, destroys=True),
     "deleted-segment": Fault(downtime(delete_newest_segment), ("disk lost", "rot"), ends_process=True, destroys=True),
@@ -217,15 +227,20 @@ FAULTS = {
     "drain": Fault(drain, is_command=True),
     "scrub": Fault(scrub, is_command=True),
     "full-disk": Fault(lambda scene: scene.disk.kept_full(), ("disk full",), is_long=True),
-    "all-disks-full": Fault(fill_all_disks, ("disk full",), width=3, is_long=True),
-    "frozen-disk": Fault(lambda scene: scene.disk.frozen(), ("stuck disk",), is_long=True),
+    "all-disks-full": Fault(fill_all_disks, ("disk full",), width=3, is_long=True, pause=None),
+    "frozen-disk": Fault(lambda scene: scene.disk.frozen(), ("stuck disk",), is_long=True, pause=7),
     "slow-disk": Fault(
-        lambda scene: scene.disk.slow(scene.random.uniform(0.3, 3)), ("slow disk", "stuck disk"), is_long=True
+        lambda scene: scene.disk.slow(magnitude(scene.random, 0.03, 3)),
+        ("slow disk", "stuck disk"),
+        is_long=True,
+        pause=12,
     ),
     "power-cut": Fault(downtime(cut_power), KILLED, ends_process=True),
     "lost-last-bytes": Fault(readmission(lose_last_bytes), ("disk lost",), ends_process=True, destroys=True),
-    "hung-postmaster": Fault(lambda scene: stopped(postgres_server(scene)), ("postgres failed",), is_long=True),
-    "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True),
+    "hung-postmaster": Fault(
+        lambda scene: stopped(postgres_server(scene)), ("postgres failed",), is_long=True, pause=15
+    ),
+    "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True, pause=15),
     "hung-backup": Fault(hang_backup_target, is_long=True),
 }
 MAINTENANCE = ("restart", "drain")

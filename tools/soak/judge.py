@@ -5,7 +5,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Any, NamedTuple
 
 VERDICTS = ("Healthy", "Degraded", "Unavailable")
@@ -19,6 +19,8 @@ FALSE_ALARM_SECONDS = 5
 SLOW_SECONDS = 3
 # Stalls that add up to less do not explain an outage.
 EXCUSING_STALL_SECONDS = 5
+# Added to the bound of each pause, because the nodes and their clients share one machine.
+MARGIN_SECONDS = 4
 
 
 @dataclass(frozen=True)
@@ -137,6 +139,38 @@ def _false_alarms(history: History) -> Iterator[Finding]:
             last = next((each for each in alarms if each.began >= first.ended + FALSE_ALARM_SECONDS), None)
             if last and history.are_all_served(Span(first.began, last.ended)):
                 yield Finding(f"Unavailable for {last.ended - first.began:.0f} s, while all clients were served", first)
+
+
+def longest_outage(writes: Sequence[Write], healthy: Collection[int]) -> Span:
+    """The longest time in which writes to healthy nodes waited or failed, and no node acknowledged any."""
+    acknowledged = sorted(write.ended for write in writes if write.is_acknowledged)
+    tried = [write for write in writes if write.node in healthy]
+    outages = [Span(0, 0)]
+    for after, until in pairwise([-math.inf, *acknowledged, math.inf]):
+        if waiting := [write for write in tried if write.began < until and write.ended > after]:
+            outages += [Span(max(after, each.began), min(until, each.ended)) for each in _joined(waiting)]
+    return max(outages, key=lambda outage: outage.seconds)
+
+
+def _joined(spans: Sequence[Span]) -> list[Span]:
+    """Nothing is known of a longer time between two attempts."""
+    joined: list[Span] = []
+    for span in sorted(spans, key=lambda span: span.began):
+        if joined and span.began - joined[-1].ended <= SLOW_SECONDS:
+            joined[-1] = Span(joined[-1].began, max(joined[-1].ended, span.ended))
+        else:
+            joined.append(span)
+    return joined
+
+
+def judge_pauses(
+    writes: Mapping[str, Sequence[Write]], healthy: Collection[int], bound: float, stalls: Sequence[Span]
+) -> Iterator[Finding]:
+    """Whatever the verdict and the ledger have said."""
+    for kind, each in writes.items():
+        outage = longest_outage(each, healthy)
+        if outage.seconds - sum(stall.seconds for stall in stalls if stall.overlaps(outage)) > bound:
+            yield Finding(f"healthy nodes did not serve {kind} for {outage.seconds:.1f} s; the bound is {bound:.1f} s")
 
 
 class Failover(NamedTuple):

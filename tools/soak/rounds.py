@@ -11,15 +11,27 @@ from dataclasses import replace
 from random import Random
 
 from audit import Audit
+from bulk import Bulk
 from commands import COMMANDS, Command, Restore, RotateKey
 from faults import FAULTS, MAINTENANCE, Scene, overlaps
 from harness.network import RoutedCluster
 from harness.nodes import NODES, Failure
-from judge import OUTAGE_SECONDS, RECOVERY_SECONDS, Finding, History, Span, judge_account
+from judge import (
+    MARGIN_SECONDS,
+    OUTAGE_SECONDS,
+    RECOVERY_SECONDS,
+    Finding,
+    History,
+    Span,
+    Write,
+    judge_account,
+    judge_pauses,
+)
 from ledger import Strike
 from pairs import TRIES, Pairs
 from report import Findings, Pauses, say
 from review import Review
+from sizes import MEGABYTE, Scale, draw_scale, magnitude
 from stores import KINDS, SPACES, kinds_in
 from watch import Watch
 from writers import Writer
@@ -44,6 +56,7 @@ class Rounds:
         self._random = Random(options.seed)
         self._audit = Audit(cluster, writers, options.strategy)
         self._review = Review(cluster, writers, watch)
+        self._bulk = Bulk(cluster, options.strategy, [writer.store for writer in writers])
         self._strikes: list[Strike] = []
         self._drawn = 0
         self._overlapping = 0
@@ -124,20 +137,36 @@ class Rounds:
         began = time.monotonic()
         led: list[str] = []
         commanded: list[str] = []
-        with self._reporting():
-            if operator:
-                operator.prepare()
-            leading = self._aim(scene, fault)
-            span = self._overlap(scene, fault, earlier) if earlier else self._strike(scene, fault, operator)
-            led = leading
-            commanded = operator.spaces_during(span) if operator else []
-        self._revive()
-        if operator and operator.runs:
+        scale = (
+            None if self._options.plain else draw_scale(random, self._options.largest * MEGABYTE, scene.fault.destroys)
+        )
+        bound = None
+        if scale and scene.fault.pause and not (earlier or operator):
+            bound = scene.fault.pause + scale.queueing_seconds + MARGIN_SECONDS
+        with ExitStack() as until_recovered:
             with self._reporting():
-                operator.finish()
-        if isinstance(operator, Restore):
-            self._unwatched.append(Span(began, time.monotonic()))
-        self._recover()
+                if scale:
+                    self._bulk.prepare(scale)
+                if operator:
+                    operator.prepare()
+                leading = self._aim(scene, fault)
+                with self._loaded(scene, scale, until_recovered) if scale else nullcontext():
+                    span = (
+                        self._overlap(scene, fault, earlier) if earlier else self._strike(scene, fault, operator, bound)
+                    )
+                led = leading
+                commanded = operator.spaces_during(span) if operator else []
+            self._revive()
+            if operator and operator.runs:
+                # It would take backups through the narrow link.
+                until_recovered.close()
+                with self._reporting():
+                    operator.finish()
+            if isinstance(operator, Restore):
+                self._unwatched.append(Span(began, time.monotonic()))
+            self._recover(until_recovered.close)
+        if bound and self._strikes:
+            self._report(*judge_pauses(self._writes(self._strikes[0].began), scene.healthy, bound, self._watch.stalls))
         with self._reporting():
             scene.afterwards.close()
         self._judge_account()
@@ -147,10 +176,21 @@ class Rounds:
             self._report(*self._review.check(strikes, [Span(began, time.monotonic())] if operator else planned))
         with self._reporting():
             self._report(*self._audit.check(node, scene.fault.destroys))
+        with self._reporting():
+            self._report(*self._bulk.check(node))
         if not earlier:
             self.faults.record(fault, kinds_in(led))
         if command:
             self.commands.record(command, kinds_in(commanded))
+
+    @contextmanager
+    def _loaded(self, scene: Scene, scale: Scale, until_recovered: ExitStack) -> Iterator[None]:
+        say(str(scale))
+        until_recovered.enter_context(self._cluster.narrowed(scene.node, scale.megabits))
+        with self._bulk.under_way(scene.random.choice(scene.healthy or NODES)):
+            time.sleep(magnitude(scene.random, 0.01, 2))
+            yield
+        say(self._bulk.progress())
 
     def _aim(self, scene: Scene, fault: str) -> list[str]:
         """Returns the spaces that the node leads. Once a pair is covered, the fault may also hit a follower."""
@@ -203,7 +243,7 @@ class Rounds:
             time.sleep(scene.random.uniform(*STAGGER_SECONDS))
         return Span(began, time.monotonic())
 
-    def _strike(self, scene: Scene, fault: str, operator: Command | None) -> Span:
+    def _strike(self, scene: Scene, fault: str, operator: Command | None, bound: float | None) -> Span:
         is_long = scene.random.random() < 1 / 8 or scene.fault.is_long
         seconds = scene.random.uniform(*self._lengths(scene) or (LONG_SECONDS if is_long else SHORT_SECONDS))
         say(f"{self._title}, for {seconds:.0f} s")
@@ -211,6 +251,9 @@ class Rounds:
             began = time.monotonic()
             with self._injected(scene, fault):
                 time.sleep(seconds)
+                if bound:
+                    probes = self._bulk.probe(scene.healthy[0], bound + MARGIN_SECONDS)
+                    self._report(*judge_pauses(probes, scene.healthy, bound, self._watch.stalls))
                 span = Span(began, time.monotonic())
         pause, kind = max((writer.longest_pause(span), writer.kind) for writer in self._writers if writer.moves)
         say(f"the longest pause was {pause:.0f} s, for {kind}")
@@ -228,7 +271,7 @@ class Rounds:
             self._cluster.kill(node)
         self._cluster.start(*(node for node in NODES if node not in self._cluster.running), waits=False)
 
-    def _recover(self) -> None:
+    def _recover(self, widen_links: Callable[[], None] = lambda: None) -> None:
         """Raises a Failure, which ends the soak, only if not even a restart brings the clients back."""
         began = time.monotonic()
         with self._reporting():
@@ -238,6 +281,7 @@ class Rounds:
             say(f"healthy after {time.monotonic() - began:.0f} s")
             return
         say("restarting all nodes")
+        widen_links()
         self._revive()
         self._cluster.kill(*NODES)
         self._cluster.start(*NODES)
@@ -272,16 +316,19 @@ class Rounds:
                 raise Failure(f"after {self._options.patience:.0f} s without a fault, {text}")
             time.sleep(pause)
 
+    def _writes(self, since: float) -> dict[str, list[Write]]:
+        """By kind, of the clients that move."""
+        moving = [writer for writer in self._writers if writer.moves]
+        kinds = self._options.kinds
+        return {kind: [each for one in moving if one.kind == kind for each in one.writes(since)] for kind in kinds}
+
     def _judge_account(self) -> None:
         samples = self._watch.samples[self._judged_samples :]
         if not samples:
             return
         self._judged_samples += len(samples)
         now = time.monotonic()
-        since = samples[0].began - 2 * OUTAGE_SECONDS
-        moving = [writer for writer in self._writers if writer.moves]
-        kinds = self._options.kinds
-        writes = {kind: [each for one in moving if one.kind == kind for each in one.writes(since)] for kind in kinds}
+        writes = self._writes(samples[0].began - 2 * OUTAGE_SECONDS)
         history = History(writes, samples, list(self._watch.stalls), self._unwatched, now)
         self._verdicts.update(sample.verdict for sample in samples)
         self._samples_in_outages += sum(bool(sample.status and history.failing(sample)) for sample in samples)

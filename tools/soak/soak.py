@@ -59,6 +59,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--seed", type=int, default=random.randrange(1 << 32))
     add("--load", type=float, default=1, help="multiplies the clients' rates")
     add("--patience", type=float, default=300, help="seconds within which the cluster has to recover")
+    add("--largest", type=int, default=128, help="MiB of a transaction, an object, or all further caches")
+    add("--plain", action="store_true", help="small writes, few spaces and fast links only; pauses are not judged")
     add("--plant", choices=VERDICTS, help="have `status` always say this, to see the soak fail")
     options = parser.parse_args()
     if options.minutes is None:

@@ -73,6 +73,11 @@ class Store(ABC):
         """The client's intact items, as often as they are stored."""
 
 
+def connect_cache(node: int, number: int, timeout: float, decodes: bool = True) -> Any:
+    options: dict[str, Any] = {"socket_timeout": timeout, "retry": Retry(NoBackoff(), 0), "decode_responses": decodes}
+    return redis.Redis(host(node), port("redis"), number, PASSWORD, **options)
+
+
 class Cache(Store):
     space = "cache"
     pause = 0.2
@@ -80,11 +85,7 @@ class Cache(Store):
 
     def __init__(self, cluster: RoutedCluster, info: Any) -> None:
         super().__init__(cluster, info)
-        self._writers = {node: self._connect(node, WRITE_SECONDS) for node in NODES}
-
-    def _connect(self, node: int, timeout: float) -> Any:
-        options: dict[str, Any] = {"socket_timeout": timeout, "retry": Retry(NoBackoff(), 0), "decode_responses": True}
-        return redis.Redis(host(node), port("redis"), self._info["number"], PASSWORD, **options)
+        self._writers = {node: connect_cache(node, info["number"], WRITE_SECONDS) for node in NODES}
 
     def write(self, node: int, client: Client, number: int) -> None:
         # For packets that a link with a low MTU loses.
@@ -92,7 +93,7 @@ class Cache(Store):
         self._writers[node].rpush(f"{client.name}.{number % self.lists}", client.item(number) + padding)
 
     def read(self, node: int, client: Client) -> list[str]:
-        with self._connect(node, READ_SECONDS) as reader:
+        with connect_cache(node, self._info["number"], READ_SECONDS) as reader:
             return [item.strip() for key in range(self.lists) for item in reader.lrange(f"{client.name}.{key}", 0, -1)]
 
 
@@ -107,6 +108,29 @@ class ShardedCache(Cache):
         super().write(node, client, number)
 
 
+def connect_sql(node: int, space: str) -> psycopg.Connection[Any]:
+    url = f"postgresql://soak:{PASSWORD}@{host(node)}:{port('postgres')}/{space}"
+    return psycopg.connect(url, autocommit=True, connect_timeout=WRITE_SECONDS)
+
+
+@contextlib.contextmanager
+def deadline(session: psycopg.Connection[Any], seconds: float) -> Iterator[None]:
+    """The driver would wait for a frozen node for ever."""
+    with socket.socket(fileno=os.dup(session.fileno())) as line:
+
+        def hang_up() -> None:
+            with contextlib.suppress(OSError):
+                line.shutdown(socket.SHUT_RDWR)
+
+        timer = threading.Timer(seconds, hang_up)
+        timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+            timer.join()
+
+
 class Database(Store):
     space = "database"
     pause = 0.5
@@ -116,26 +140,7 @@ class Database(Store):
         self._sessions: dict[tuple[Client, int], psycopg.Connection[Any]] = {}
 
     def _connect(self, node: int) -> psycopg.Connection[Any]:
-        url = f"postgresql://soak:{PASSWORD}@{host(node)}:{port('postgres')}/{self._info['name']}"
-        return psycopg.connect(url, autocommit=True, connect_timeout=WRITE_SECONDS)
-
-    @staticmethod
-    @contextlib.contextmanager
-    def _deadline(session: psycopg.Connection[Any], seconds: float) -> Iterator[None]:
-        """The driver would wait for a frozen node for ever."""
-        with socket.socket(fileno=os.dup(session.fileno())) as line:
-
-            def hang_up() -> None:
-                with contextlib.suppress(OSError):
-                    line.shutdown(socket.SHUT_RDWR)
-
-            timer = threading.Timer(seconds, hang_up)
-            timer.start()
-            try:
-                yield
-            finally:
-                timer.cancel()
-                timer.join()
+        return connect_sql(node, self._info["name"])
 
     def prepare(self) -> None:
         with self._connect(NODES[0]) as session:
@@ -144,7 +149,7 @@ class Database(Store):
     def write(self, node: int, client: Client, number: int) -> None:
         session = self._sessions.pop((client, node), None) or self._connect(node)
         try:
-            with self._deadline(session, WRITE_SECONDS):
+            with deadline(session, WRITE_SECONDS):
                 session.execute("insert into items values (%s, %s)", [client.name, client.item(number)])
         except psycopg.Error:
             session.close()
@@ -152,7 +157,7 @@ class Database(Store):
         self._sessions[client, node] = session
 
     def read(self, node: int, client: Client) -> list[str]:
-        with self._connect(node) as session, self._deadline(session, READ_SECONDS):
+        with self._connect(node) as session, deadline(session, READ_SECONDS):
             return [row[0] for row in session.execute("select item from items where writer = %s", [client.name])]
 
 
@@ -161,12 +166,12 @@ class Postgres(Database):
 
 
 @functools.cache
-def _s3_clients(cluster: RoutedCluster) -> dict[int, Any]:
+def s3_clients(cluster: RoutedCluster, timeout: float) -> dict[int, Any]:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     key = cluster.ask("files", "env")
     session = boto3.Session(key["access_key"], key["secret_key"], region_name=key["region"])
     config = botocore.config.Config(
-        retries={"total_max_attempts": 1}, connect_timeout=WRITE_SECONDS, read_timeout=WRITE_SECONDS, proxies={}
+        retries={"total_max_attempts": 1}, connect_timeout=timeout, read_timeout=timeout, proxies={}
     )
     return {
         node: session.client("s3", endpoint_url=f"http://{cluster.address(node, 's3')}", config=config)
@@ -179,7 +184,7 @@ class Bucket(Store):
 
     def __init__(self, cluster: RoutedCluster, info: Any) -> None:
         super().__init__(cluster, info)
-        self._clients = _s3_clients(cluster)
+        self._clients = s3_clients(cluster, WRITE_SECONDS)
 
     def _get(self, node: int, key: str) -> bytes:
         return bytes(self._clients[node].get_object(Bucket=self._info["name"], Key=key)["Body"].read())
