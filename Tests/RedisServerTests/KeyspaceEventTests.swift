@@ -47,6 +47,32 @@ import Testing
         "XSETID x 9-9", "FLUSHALL", "EVAL redis.call('set','a',1)redis.call('del','a') 0",
     ]
 
+    @Test func tooManyEventsOfOneScriptEndOnlyTheirSubscribers() throws {
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let (speaker, worker) = (try server.connect(), try server.connect())
+        func listener(_ command: String, _ name: String) throws -> ClientSocket {
+            let socket = try server.connect()
+            _ = try socket.ask(command, name)
+            return socket
+        }
+        let affected = [
+            try listener("SUBSCRIBE", "__keyevent@0__:lpush"), try listener("PSUBSCRIBE", "_?keyevent@0__:lpush"),
+        ]
+        let others = [try listener("SUBSCRIBE", "news"), try listener("PSUBSCRIBE", "news*")]
+        _ = try speaker.ask("CONFIG", "SET", "notify-keyspace-events", "KEA")
+        _ = try worker.replies(to: Self.words("PING") + Self.words("BLPOP jobs 0"), count: 1)
+        let script = "for i = 1, 70 do redis.call('sadd', KEYS[1], i) end return redis.call('lpush', 'jobs', 'a')"
+        #expect(try speaker.ask("EVAL", script, "1", String(repeating: "k", count: 1 << 20)) == ":1\r\n")
+        #expect(try worker.replies(to: [], count: 1) == [Self.words("jobs a")])
+        for socket in affected { #expect(try socket.rest(after: []).isEmpty) }
+        for socket in others { #expect(try socket.ask("PING").contains("pong")) }
+
+        let later = try listener("SUBSCRIBE", "__keyevent@0__:lpush")
+        _ = try speaker.ask("LPUSH", "jobs", "b")
+        #expect(try later.replies(to: [], count: 1) == [Self.words("message __keyevent@0__:lpush jobs")])
+    }
+
     @Test(arguments: ["KEA", "KEAn", "Kg$", "Elz"])
     func eventsAreRedisEvents(flags: String) throws {
         let reference = try ReferenceServer()

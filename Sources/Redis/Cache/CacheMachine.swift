@@ -61,7 +61,11 @@ package final class CacheMachine {
     /// The read under way does not count as a use of its keys.
     private var isNoTouch = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
-    package var notices: [Notice] = []
+    package var notices: [Notice] = [] {
+        didSet { if self.notices.isEmpty { self.keyNoticeBytes = 0 } }
+    }
+    /// Of the notices that name a key.
+    var keyNoticeBytes = 0
     package var notifies = false
     /// Of the node that has this replica.
     package var statistics: CommandStatistics?

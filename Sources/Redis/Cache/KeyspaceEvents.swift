@@ -126,8 +126,8 @@ extension CacheMachine {
         guard self.events.contains(type) else { return }
         let event = event.withUTF8Buffer { Array($0) }
         let key = DatabaseKey(database: change.database, key: change.key)
-        if self.events.contains(.keyspace) { self.notices.append(.changed(isByKey: true, key: key, event: event)) }
-        if self.events.contains(.keyevent) { self.notices.append(.changed(isByKey: false, key: key, event: event)) }
+        if self.events.contains(.keyspace) { self.give(.changed(isByKey: true, key: key, event: event), about: key) }
+        if self.events.contains(.keyevent) { self.give(.changed(isByKey: false, key: key, event: event), about: key) }
     }
 
     /// Keys that were over, and are freed.

@@ -48,7 +48,7 @@ extension RedisServer {
             self.slowLog.add(.words(words), microseconds: microseconds, of: connection)
         case .invalidated(let invalidation): self.trackers.invalidate(invalidation, in: space, by: client)
         case .scriptRead(let keys): self.connections[client]?.scriptRead(keys, in: space)
-        case .message, .changed, .settled, .ready, .vanished, .forgotten:
+        case .message, .changed, .settled, .ready, .vanished, .overflowed, .forgotten:
             if let clients = self.spaces[space] { self.notice(notice, of: client, to: clients) }
         }
     }
@@ -67,6 +67,9 @@ extension RedisServer {
         case .settled(let command): clients.waiting.settle(client, command)
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
+        case .overflowed:
+            self.wakeAll(clients)
+            self.endListeners(in: clients.space) { $0.mayHearKeyspaceEvents }
         case .forgotten(let listener):
             if listener == self.backend?.listener { clients.subscribers.sayAll() }
         }
@@ -86,7 +89,7 @@ extension RedisServer {
         // A state that was started empty knows of no subscribers.
         clients.subscribers.sayAll()
         self.tellAwaited(clients)
-        for waiting in clients.waiting.clients { for key in waiting.keys { self.wake(key, clients) } }
+        self.wakeAll(clients)
         if hasSkipped { self.endListeners(in: space) }
     }
 
@@ -130,10 +133,21 @@ extension RedisServer {
         var number: UInt32
     }
 
-    private func endListeners(in space: GroupID) {
-        for connection in self.connections.values where connection.subscriptions.contains(where: { $0.space == space })
-        {
+    private func endListeners(in space: GroupID, where hasMissed: (Subscription) -> Bool = { _ in true }) {
+        for connection in self.connections.values
+        where connection.subscriptions.contains(where: { $0.space == space && hasMissed($0) }) {
             connection.close()
         }
+    }
+
+    private func wakeAll(_ clients: SpaceClients) {
+        for waiting in clients.waiting.clients { for key in waiting.keys { self.wake(key, clients) } }
+    }
+}
+
+extension Subscription {
+    fileprivate var mayHearKeyspaceEvents: Bool {
+        guard self.kind == .pattern else { return self.kind == .channel && self.name.starts(with: "__key".utf8) }
+        return zip(self.name.prefix { !"*?[\\".utf8.contains($0) }, "__key".utf8).allSatisfy { $0 == $1 }
     }
 }

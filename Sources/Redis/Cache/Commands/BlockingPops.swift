@@ -91,24 +91,24 @@ extension CacheMachine {
     func noteReady(_ key: UnsafeRawBufferPointer) {
         guard self.isAnyAwaited else { return }
         let key = DatabaseKey(database: self.database, key: Array(key))
-        if self.isAwaited(key) { self.notices.append(.ready(key)) }
+        if self.isAwaited(key) { self.give(.ready(key), about: key) }
     }
 
     /// A stream went, or another kind of value took its place: who reads it with a group waits for nothing.
     func noteVanished(_ key: UnsafeRawBufferPointer, in shard: Int) {
         guard self.isAnyAwaited, let database = self.database(ofShard: shard) else { return }
         let key = DatabaseKey(database: database, key: Array(key))
-        if self.isAwaited(key) { self.notices.append(.vanished(key)) }
+        if self.isAwaited(key) { self.give(.vanished(key), about: key) }
     }
 
     /// A database, or all of them, is empty.
     func noteFlush(ofAll all: Bool) {
-        for key in self.allAwaited where all || key.database == self.database { self.notices.append(.vanished(key)) }
+        for key in self.allAwaited where all || key.database == self.database { self.give(.vanished(key), about: key) }
     }
 
     /// All keys of these databases are others.
     func noteExchange(of databases: [Int]) {
-        for key in self.allAwaited where databases.contains(key.database) { self.notices.append(.ready(key)) }
+        for key in self.allAwaited where databases.contains(key.database) { self.give(.ready(key), about: key) }
     }
 }
 

@@ -56,6 +56,8 @@ package enum Notice: Sendable {
     case ready(DatabaseKey)
     /// A stream that clients wait for went.
     case vanished(DatabaseKey)
+    /// The command had too many of `changed`, `ready` and `vanished`, and the rest are left out.
+    case overflowed
     /// The command of a client that waits, as it is to be asked again.
     case settled([UInt8])
     /// What a command, an expiry or an eviction has changed. Only while clients track keys.
@@ -292,6 +294,7 @@ extension Notice {
         case .invalidated(.keys(let keys)): out = [7] + Self.encode(keys)
         case .invalidated(.everything): out = [8]
         case .scriptRead(let keys): out = [9] + Self.encode(keys)
+        case .overflowed: out = [10]
         }
         return out
     }
@@ -344,6 +347,7 @@ extension Notice {
             guard let keys = Self.words(in: bytes, from: 1) else { return nil }
             self = bytes[0] == 7 ? .invalidated(.keys(keys)) : .scriptRead(keys)
         case 8: self = .invalidated(.everything)
+        case 10: self = .overflowed
         default: return nil
         }
     }

@@ -1,0 +1,12 @@
+/// Notices stay in memory until their command ends, and a script can change a long key millions of times.
+extension CacheMachine {
+    private static let maxKeyNoticeBytes = 128 << 20
+    private static let bytesPerNotice = 48
+
+    /// Beyond the limit, one `overflowed` stands for the rest.
+    func give(_ notice: Notice, about key: DatabaseKey) {
+        guard self.keyNoticeBytes <= Self.maxKeyNoticeBytes else { return }
+        self.keyNoticeBytes += Self.bytesPerNotice + key.key.count
+        self.notices.append(self.keyNoticeBytes <= Self.maxKeyNoticeBytes ? notice : .overflowed)
+    }
+}
