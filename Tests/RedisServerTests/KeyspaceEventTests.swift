@@ -48,7 +48,7 @@ import Testing
     ]
 
     @Test func tooManyEventsOfOneScriptEndOnlyTheirSubscribers() throws {
-        let server = try TestServer()
+        let server = try TestServer(isDeferred: true)
         defer { try? server.stop() }
         let (speaker, worker) = (try server.connect(), try server.connect())
         func listener(_ command: String, _ name: String) throws -> ClientSocket {
