@@ -33,6 +33,8 @@ DEFAULT_BASE_PORT = 7000
 PORT = re.compile(r"\b7[0-4]0[1-9]\b")
 # These are repeated until they match. They are idempotent, and wait only briefly for slow nodes.
 REPEATABLE = re.compile(r"kintsugi (status|incidents|transfer)\b")
+# A command prints such lines only if it takes long.
+PROGRESS = re.compile(r"[a-z]+ing [\w .-]+: [\d.]+ [KMG]?B")
 # A reader's redis-cli writes to a terminal, and formats its replies accordingly.
 PRELUDE = 'set -o pipefail; redis-cli() { command redis-cli --no-raw "$@"; }'
 
@@ -55,7 +57,7 @@ class Step:
 
 
 def normalized(lines: list[str]) -> list[str]:
-    return [" ".join(line.split()) for line in lines if line.strip()]
+    return [" ".join(line.split()) for line in lines if line.strip() and not PROGRESS.fullmatch(line)]
 
 
 def steps_of(page: str) -> list[Step]:
