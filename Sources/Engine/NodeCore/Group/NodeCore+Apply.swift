@@ -118,6 +118,7 @@ extension NodeCore {
             var cursor = ByteCursor(bytes)
             (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
             guard self.table.knows(self.call.version) else { return false }
+            self.table.willApply(version: self.call.version)
             while !cursor.isAtEnd, let block = CommandsPayload.next(&cursor) {
                 let start = LogPoint(
                     LogPosition(term: entry.term, index: entry.index),

@@ -92,7 +92,7 @@ extension NodeCore {
             }
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
-            CommandsPayload.begin(limit: room.stateLimit, version: self.table.agreedVersion, in: &payload)
+            CommandsPayload.begin(limit: room.stateLimit, version: self.table.entryVersion, in: &payload)
             var writes = 0
             for at in 0..<count {
                 CommandsPayload.append(group.queue[at], to: &payload)

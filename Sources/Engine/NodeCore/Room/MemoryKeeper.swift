@@ -249,7 +249,7 @@ extension MemoryKeeper {
         let time = self.table.time(of: group)
         let (decision, freed) = state.isFreeing ? ([], 0) : state.chooseVictims(freeing: wanted, at: time)
         var payload: [UInt8] = []
-        payload.append(littleEndian: max(self.table.agreedVersion, Feature.eviction.version))
+        payload.append(littleEndian: max(self.table.entryVersion, Feature.eviction.version))
         guard
             case .accepted(let index) = group.replica.propose(
                 .decision, payload: payload + decision, wall: time, now: self.now, into: &group.effects)

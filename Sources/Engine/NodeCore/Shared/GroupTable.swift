@@ -38,6 +38,10 @@ package final class GroupTable {
     var slots: [GroupID: Range<Int>] = [:]
     var archiveDemand = ArchiveDemand()
     var catalogQuestion = CatalogQuestion.none
+    /// Of the copies of the catalog that this run has given up. One that is made anew begins at the first version.
+    private var earlierVersion: UInt16 = 0
+    /// The highest of the entries that this run has applied.
+    private var appliedVersion: UInt16 = 0
 
     init(_ roster: NodeRoster, recovered: [GroupID: RecoveredGroup]) {
         (self.configuration, self.turn, self.effects) = (roster.configuration, roster.turn, roster.effects)
@@ -86,10 +90,16 @@ package final class GroupTable {
         self.guests[id]?.placement.members ?? self.groups[id]?.replica.membership ?? Membership(voters: [])
     }
 
-    package func hasAgreed(on feature: Feature) -> Bool { self.catalog.version >= feature.version }
+    package func hasAgreed(on feature: Feature) -> Bool { self.agreedVersion >= feature.version }
 
     /// What a program has to know to take part.
-    package var agreedVersion: UInt16 { self.catalog.version }
+    package var agreedVersion: UInt16 { max(self.catalog.version, self.earlierVersion) }
+
+    /// For new entries. After a start, a space can be ahead of this node's copy of the catalog.
+    var entryVersion: UInt16 { max(self.agreedVersion, self.appliedVersion) }
+
+    func willReplaceCatalog() { self.earlierVersion = self.agreedVersion }
+    func willApply(version: UInt16) { self.appliedVersion = max(self.appliedVersion, version) }
 
     /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
     package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }

@@ -44,6 +44,7 @@ package final class StateLoader: CorePart {
     func replaceState(
         of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
     ) {
+        if group.id == .system { self.table.willReplaceCatalog() }
         group.machine = machine
         group.halt = nil
         group.crashGuard?.stateReplaced()
