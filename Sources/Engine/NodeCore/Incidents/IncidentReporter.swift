@@ -8,6 +8,7 @@ package final class IncidentReporter: CorePart {
     private static let pause = Nanoseconds.milliseconds(60)
     /// Reports share the disk with the votes of an election: they come after it, or half a second later.
     private static let patienceForElection = Nanoseconds.milliseconds(500)
+    private static let patienceForCatalog = Nanoseconds.seconds(3)
     /// If the ledger has not changed for so long, a node that has not confirmed it is no longer waited for.
     private static let patienceForWitnesses = Nanoseconds.seconds(10)
 
@@ -71,6 +72,12 @@ package final class IncidentReporter: CorePart {
 
     private func report() {
         let catalog = self.catalog
+        // The ledger may have begun while this node was frozen, and what has no place in a record would be dropped.
+        if !catalog.takesFacts, let stall = self.roster.presence.lastStall(now: self.now),
+            self.now - stall.upperBound < Self.patienceForCatalog
+        {
+            return
+        }
         self.book.noteSupervisedFailovers()
         for record in self.legacy.records(from: &self.book.outbox, for: catalog, now: self.book.reading.wall) {
             self.tell(.report(record))
