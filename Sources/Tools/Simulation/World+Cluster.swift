@@ -50,9 +50,12 @@ extension World {
     /// The system group, and `default` unless that is placed.
     var firstGroupsOfAll: [GroupID] { self.newestSpaces.first?.placement == nil ? Self.groups : [.system] }
 
+    /// A catalog that is being made anew keeps its index, and is empty.
     var newestSpaces: [Space] {
-        self.nodes.compactMap(\.core).max { $0.inspect(.system)?.applied ?? 0 < $1.inspect(.system)?.applied ?? 0 }?
-            .spaces ?? []
+        self.nodes.compactMap(\.core).filter { $0.inspect(.system)?.hasState == true }.max {
+            $0.inspect(.system)?.applied ?? 0 < $1.inspect(.system)?.applied ?? 0
+        }?
+        .spaces ?? []
     }
 
     /// Whether these count in a group and no others do, but for who may not leave, as fewer copies than are needed would stay.

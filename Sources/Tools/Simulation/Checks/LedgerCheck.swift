@@ -141,7 +141,8 @@ final class LedgerCheck: WorldPart {
                 $0.time.nanoseconds > ledger.since!.nanoseconds + .seconds(1) && ledger.facts.conditions[$0] == nil
                     && ledger.facts.interruptions[$0] == nil
             }
-            try require(lacking.isEmpty, .factsKept, "node \(node.number) had written down \(lacking)")
+            let facts = lacking.map { node.notedFacts.conditions[$0].map { "\($0)" } ?? "an interruption, \($0)" }
+            try require(lacking.isEmpty, .factsKept, "node \(node.number) had written down \(facts)")
         }
         let lostDisks = ledger.closed.count { $0.cause == .diskLost }
         try require(lostDisks <= self.world.counts.disksLost, .nothingInvented, "\(lostDisks) disks are listed as lost")
@@ -162,7 +163,9 @@ final class LedgerCheck: WorldPart {
         let isLong = request.wait >= ServiceInterruption.threshold + slack
         return !request.hasFailed && !isLong
             || ledger.facts.interruptions.all.contains { fact in
-                let isThen = (fact.time.nanoseconds...fact.time.nanoseconds + fact.length + .seconds(2)).contains(
+                // The length is by the monotonic clock, which runs with leases make up to a tenth slow.
+                let length = fact.length + (self.nodes[request.node].slew == nil ? 0 : fact.length / 8)
+                let isThen = (fact.time.nanoseconds...fact.time.nanoseconds + length + .seconds(2)).contains(
                     request.date.nanoseconds + .seconds(1))
                 return fact.group == .default && fact.key.observer == self.nodes[request.node].member.node
                     && (isThen || self.schedule.model[.clockJump] > 0)
