@@ -30,6 +30,8 @@ final class DirectBackend: RedisBackend {
     var holdsDiscovery = false
     /// Nil: any.
     var queuedCommand: CommandID?
+    /// A read that finds no majority.
+    var failingCommand: CommandID?
     /// What came is not carried out yet, where replies are deferred.
     var isHeld = false { didSet { if !self.isHeld { self.drain() } } }
     private unowned let server: RedisServer
@@ -161,6 +163,8 @@ final class DirectBackend: RedisBackend {
         case .wait: fatalError("WAIT has a call of its own")
         // A look at the catalog, which has nothing.
         case .read where command.isEmpty: break
+        case .read where self.failingCommand != nil && CommandReader(command)?.id == self.failingCommand:
+            self.reply.error("NOQUORUM nothing was written")
         case .write:
             self.index += 1
             machine.time = self.now()

@@ -88,6 +88,19 @@ import Testing
         #expect(try server.connect().ask("EXISTS", "k") == ":0\r\n")
     }
 
+    /// On `LOADING` a client sends its whole pipeline again, also what has taken effect before a pause in the input.
+    @Test(arguments: [[], ["INCR n", "WATCH n"], ["RPUSH jobs a", "BLPOP jobs 0"]])
+    func onlyARequestThatWasAloneGetsLoading(before: [String]) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let socket = try server.connect()
+        #expect(try socket.ask("INCR", "earlier") == ":1\r\n")
+        try server.inspect { _, backend in backend.failingCommand = .get }
+        let requests = before + ["GET n"]
+        let replies = try socket.replies(to: requests.flatMap { Array(($0 + "\r\n").utf8) }, count: requests.count)
+        #expect(replies.last!.starts(with: (before.isEmpty ? "-LOADING NOQUORUM" : "-NOQUORUM").utf8))
+    }
+
     /// Its log is full for a moment, or the others have asked for as much as it takes.
     @Test(arguments: [nil, Refusal.busy, .logFull])
     func aPipelineWaitsBehindAQueuedRequest(refusal: Refusal?) throws {

@@ -6,6 +6,8 @@ final class Intake {
     private var input = ByteBuffer()
     private(set) var isEnded = false
     private(set) var isPaused = false
+    /// Since the last read. Bytes may have waited in the socket.
+    private var wasPaused = false
     /// What came in while this node stood still waits for a moment: see `RedisServer.hasStoodStill`.
     private(set) var isDoubted = false
     /// What it asked for came before its end, and both while this node stood still: it may have asked elsewhere since, and
@@ -15,8 +17,11 @@ final class Intake {
     var bytesUntilLogin: Int?
 
     var heldBytes: Int { self.input.readableBytes }
+    /// Whether the next bytes were sent after all earlier ones had been taken.
+    var isDrained: Bool { self.heldBytes == 0 && !self.wasPaused }
 
     func append(_ bytes: inout ByteBuffer) {
+        self.wasPaused = self.isPaused
         if self.input.readableBytes == 0 { self.input = bytes } else { self.input.writeBuffer(&bytes) }
     }
 
@@ -28,7 +33,7 @@ final class Intake {
 
     func setPaused(_ isPaused: Bool, in context: ChannelHandlerContext?) {
         guard isPaused != self.isPaused, let context else { return }
-        self.isPaused = isPaused
+        (self.isPaused, self.wasPaused) = (isPaused, true)
         _ = context.channel.setOption(.autoRead, value: !isPaused)
     }
 

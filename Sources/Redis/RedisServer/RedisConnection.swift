@@ -169,6 +169,7 @@ final class RedisConnection: ChannelInboundHandler {
         guard !self.isClosing else { return }
         var incoming = self.unwrapInboundIn(data)
         self.server.traffic.total.inputBytes += UInt64(incoming.readableBytes)
+        if self.intake.isDrained { self.replies.inputBegins() }
         self.intake.append(&incoming)
         if self.server.hasStoodStill, !self.intake.isDoubted {
             self.intake.doubt()

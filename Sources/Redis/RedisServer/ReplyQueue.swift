@@ -24,7 +24,7 @@ final class ReplyQueue {
     private var owedBytes = 0
     /// One for each operation in `owed`.
     var timed = TimedRequests()
-    /// Requests since nothing was owed last.
+    /// Operations that may belong to one pipeline of the client.
     private(set) var burst = 0
     var output = ByteBuffer()
     /// Of replies, written and not yet taken by the kernel, as far as that was looked at.
@@ -45,12 +45,15 @@ final class ReplyQueue {
 
     func owe(_ reply: Owed) {
         switch reply {
-        case .operation: self.burst = self.owed.isEmpty ? 1 : self.burst + 1
+        case .operation: self.burst += 1
         case .local(let bytes): self.owedBytes += bytes.count
         case .subscription, .close: break
         }
         self.owed.append(reply)
     }
+
+    /// The client sends more, and nothing of its earlier input is left. It may still be waiting for replies.
+    func inputBegins() { if self.owed.isEmpty { self.burst = 0 } }
 
     /// The node did not take the last operation.
     func withdrawLast() { self.owed.removeLast() }
