@@ -7,12 +7,17 @@ LAST_RELEASE := 52979747
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 SWIFT_FILES := Package.swift Sources Tests
-# Exclusive access is checked in the tests, which are built for debugging; checking it here costs 6 % and finds nothing new.
+# Exclusive access is checked in the tests; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
-# Tests are built for debugging, so every check is on. Backtraces name functions even without debug information.
+# `make test` has one configuration for the program, the simulator and the tests: optimized, with every check on.
+TESTED := .build/tested/release
+TESTED_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 2) --scratch-path .build/tested \
+	-debug-info-format none -Xswiftc -enable-testing
+
+# After an edit, a debug build is quicker. Backtraces name functions even without debug information.
 DEBUG_FLAGS ?= -debug-info-format none -Xswiftc -index-ignore-system-modules
 DEBUG_BUILD ?= swift build $(DEBUG_FLAGS)
 
@@ -28,7 +33,9 @@ BASE_PORT ?= 20000
 LANES ?= 3
 STRATEGIES := $(or $(STRATEGY),consensus in-sync primary-backup)
 WITH_PROGRAM := KINTSUGI='$(abspath $(DEBUG_PROGRAM))' BASE_PORT=$(BASE_PORT)
-SWIFT_TEST := .build/debug/kintsugiPackageTests.xctest --testing-library swift-testing --no-parallel
+TESTS_IN := .build/debug
+TEST_RUNNER := kintsugiPackageTests.xctest --testing-library swift-testing
+SWIFT_TEST = $(TESTS_IN)/$(TEST_RUNNER) --no-parallel
 PYTEST := $(PYTHON) -B -m pytest --quiet -rfEs
 STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
@@ -118,7 +125,7 @@ containers: $(NEEDS_FAST) $(PYTHON)
 setup:
 	@tools/setup.sh
 
-# In a fresh clone it does not wait for the optimiser, which takes most of a build; `make test` goes on from what is built here.
+# In a fresh clone it does not wait for the optimiser, which takes most of a build.
 ifeq ($(BINARY)$(wildcard $(BUILD)/kintsugi),)
 demo:
 	@echo "building without optimisation (some minutes); after 'make build' the demo shows the program at its real speed"
@@ -173,7 +180,7 @@ export RUN
 
 test processes units long: RUN = $@
 test: setup $(PYTHON)
-	$(call run-stages,--jobs 2 lanes stage-simulation)
+	$(call run-stages,lanes BESIDE=stage-simulation)
 
 processes: setup $(PYTHON)
 	$(call run-stages,lanes)
@@ -184,11 +191,12 @@ units: test-build $(PYTHON)
 long: setup $(PYTHON)
 	@$(PYTHON) -B tools/test/long.py $(LOGS) $(MINUTES:%=--minutes %) --stages $(LONG_STAGES) --make $(SUBMAKE) MINUTES=
 
-# Lanes are processes, because these tests block their threads. The simulator is outside them: it knows no real time, and
-# takes what they leave of the processors. Without MAKEFLAGS, this make has job slots of its own.
+# Lanes are processes, because these tests block their threads. The simulator gets one more: it knows no real time, and
+# takes what the others leave of the processors. Without MAKEFLAGS, this make has job slots of its own.
 .PHONY: lanes
 lanes:
-	@MAKEFLAGS= $(SUBMAKE) --keep-going --jobs $(LANES) stage-test-build $(TEST_STAGES:%=stage-%)
+	@MAKEFLAGS= $(SUBMAKE) --keep-going --jobs $$(($(LANES) + $(words $(BESIDE)))) TESTS_IN=$(TESTED) \
+		stage-test-build $(BESIDE) $(TEST_STAGES:%=stage-%)
 
 # The longest come first. Every suite and every folder is in exactly one stage; a new one falls to `commands`, `units`
 # or `scripts`. Suites that depend on timeouts share a stage, and so never run beside each other. `commands` has all that
@@ -198,7 +206,8 @@ MEMBERSHIP_SUITES := ChunkRecovery|LostDisk|NodeCommand|PageRot|PlacementCommand
 process-suites = ^KintsugiCommandTests\.($(1))Tests/
 SERVER_MODULES := ^(DatabaseTests|RedisServerTests|S3ServerTests)\.
 MODEL_MODULES := ^(FormatsTests|LinearizabilityTests|ReplicationTests)\.
-NOT_UNITS := ^KintsugiCommandTests\.|^SimulationTests\.(?!CounterTests)
+SIMULATOR_SUITES := ^SimulationTests\.(?!CounterTests)
+NOT_UNITS := ^KintsugiCommandTests\.|$(SIMULATOR_SUITES)
 QUICK_PYTEST = $(PYTEST) --durations 0 -m 'not long'
 
 UNIT_STAGES := models units servers
@@ -239,14 +248,14 @@ $(TEST_STAGES:%=stage-%): stage-%:
 		BASE_PORT=$$(($(BASE_PORT) + 1000 * $(BLOCK))) $(COMMAND)
 
 stage-build:
-	@$(STAGES) $(LOGS) run build $(if $(BINARY),true,$(DEBUG_BUILD) --product kintsugi)
-	@cp '$(DEBUG_PROGRAM)' $(PROGRAM_COPY)
+	@$(STAGES) $(LOGS) run build $(if $(BINARY),true,$(TESTED_BUILD) --product kintsugi)
+	@cp '$(or $(BINARY),$(TESTED)/kintsugi)' $(PROGRAM_COPY)
 
 stage-test-build: stage-build
-	@$(STAGES) $(LOGS) run --idle test-build $(DEBUG_BUILD) --build-tests
+	@$(STAGES) $(LOGS) run --idle test-build $(TESTED_BUILD) --build-tests
 
-stage-simulation:
-	@MAKEFLAGS= $(STAGES) $(LOGS) run --idle simulation $(SUBMAKE) simulation
+stage-simulation: stage-test-build
+	@$(STAGES) $(LOGS) run --idle simulation $(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)'
 
 LONG_STAGES := slow-pytest simulation seeds differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses \
 	eviction zones $(foreach soak,soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
@@ -265,16 +274,15 @@ manual: $(NEEDS_DEBUG) $(PYTHON)
 	BASE_PORT=$(BASE_PORT) $(PYTHON) tools/manual/follow.py --kintsugi '$(DEBUG_PROGRAM)'
 	$(HARNESS) tools/upgrade/stored.py --kintsugi '$(DEBUG_PROGRAM)'
 
-# Optimised, as these are thousands of runs; invariants, overflows and exclusive access are checked all the same.
 simulation:
 	@tools/setup.sh build
-	ONLY_SIMULATOR=1 tools/swift-test.sh --scratch-path .build/simulator -c release -debug-info-format none \
-		$(if $(ONLY),--filter '$(ONLY)')
+	$(TESTED_BUILD) --build-tests
+	$(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)$(ONLY:%=.*(%))'
 
 seeds:
 	@tools/setup.sh build
-	ONLY_SIMULATOR=1 swift run --scratch-path .build/simulator -c release -debug-info-format none \
-		seeds --draw $(or $(SEED),$(shell date +%s)000) $(or $(COUNT),3000)
+	$(TESTED_BUILD) --product seeds
+	$(TESTED)/seeds --draw $(or $(SEED),$(shell date +%s)000) $(or $(COUNT),3000)
 
 # Some two minutes.
 differential: test-build

@@ -245,7 +245,7 @@ let tools = folder(
                 "NodeCore", "PageStore", "Pages", "Platform", "Replication", "Sharding",
             ] + collections),
         layer("Linearizability", ["Replication"]),
-        .executableTarget(name: "seeds", dependencies: ["Replication", "Simulation"]),
+        .executableTarget(name: "seeds", dependencies: ["NodeCore", "Replication", "Simulation"]),
     ])
 
 let examples: [Target] = [
@@ -278,6 +278,7 @@ let testTargets: [Target] = [
     tests(of: "PostgresLanguage"),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
+    tests(of: "StockPostgres", ["AdminAPI", "Locking", "PostgresFailover", "PostgresRelay", "Replication", logging]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
     tests(of: "Platform"),
@@ -289,6 +290,9 @@ let testTargets: [Target] = [
     tests(of: "Simulation", ["Accounts", "NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
     tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
     tests(of: "AdminAPI"),
+    tests(
+        of: "Backup",
+        ["AdminAPI", "Archiving", "BackupFormat", "Client", "Digests", "Replication", "Telemetry", logging]),
     tests(of: "BackupFormat", ["AdminAPI", "Replication"]),
     tests(of: "PointInTime", ["AdminAPI", "Archiving", "BackupFormat", "Replication"]),
     tests(of: "Drill", ["AdminAPI", "Console"]),
@@ -340,24 +344,5 @@ if Context.environment["PLANT_EARLY_REPLY"] == "1" {
         .define("PLANT_EARLY_REPLY", .when(configuration: .debug)))
 }
 
-// The simulator's tests are thousands of runs, which need an optimized build, and a package's tests are built all or none.
-// So `make simulation` keeps only what they need.
-if Context.environment["ONLY_SIMULATOR"] == "1" {
-    let tests = package.targets.first { $0.name == "SimulationTests" }!
-    // The example needs a whole node, and is tested with that.
-    tests.dependencies = ["Simulation"]
-    tests.exclude = ["CounterTests.swift"]
-    // The tests' own code takes longer to optimize than to run.
-    tests.swiftSettings = settings + [.unsafeFlags(["-Onone"])]
-
-    var needed: Set<String> = []
-    var pending = ["SimulationTests", "seeds"]
-    while let name = pending.popLast() {
-        guard needed.insert(name).inserted, let target = package.targets.first(where: { $0.name == name }) else {
-            continue
-        }
-        for case .byNameItem(let dependency, _) in target.dependencies { pending.append(dependency) }
-    }
-    package.targets.removeAll { !needed.contains($0.name) }
-    package.products = []
-}
+// The tests' own code takes longer to optimize than to run.
+for target in package.targets where target.isTest { target.swiftSettings = settings + [.unsafeFlags(["-Onone"])] }

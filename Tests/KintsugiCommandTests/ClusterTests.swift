@@ -45,10 +45,10 @@ struct ClusterTests {
             made = [connect(port) for port in ports for _ in range(16)]
             for at, one in enumerate(made):
                 for _ in range(2): send(one, b"many:%d" % at, 700_000)
-            print(all(one.recv(1) == b"+" for one in made))
+            print({one.makefile().readline().strip() for one in made})
             """
         let found = try Program.run(Program.python, ["-c", script] + (1...3).map { "\(cluster.port($0))" })
-        let expected = String(repeating: "b'+OK\\r'\nb'+OK\\r'\nb'-ERR'\nb'-ERR'\n", count: 3) + "True\n"
+        let expected = String(repeating: "b'+OK\\r'\nb'+OK\\r'\nb'-ERR'\nb'-ERR'\n", count: 3) + "{'+OK'}\n"
         #expect(found.output == expected, "\(found.errors)")
         // One that is busy still may not answer within the 300 ms that it is asked for; one that fell over stays down.
         _ = try cluster.leader()

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// `kintsugi simulate` as scripts see it. The runs are short, because the debug build simulates slowly; `SimulationTests` has the long ones.
+/// `kintsugi simulate` as scripts see it. The runs are short, because a debug build simulates slowly; `SimulationTests` has the long ones.
 @Suite struct SimulateTests {
     private func simulate(_ arguments: String..., environment: [String: String] = [:]) throws -> Outcome {
         try Program.run(

@@ -25,4 +25,4 @@ def main(seeds: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1] if len(sys.argv) > 1 else ".build/simulator/release/seeds")
+    main(sys.argv[1] if len(sys.argv) > 1 else ".build/tested/release/seeds")

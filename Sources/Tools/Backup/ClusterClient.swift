@@ -1,8 +1,6 @@
 package import AdminAPI
 package import BackupFormat
 package import Client
-import Glibc
-import Platform
 
 /// The cluster that is backed up or restored, through its clients' ports.
 ///
@@ -21,13 +19,17 @@ package final class ClusterClient {
     }
 
     private static let patience: UInt64 = 20_000_000_000
+    let host: any JobHost
     private var view: ClusterView
     /// Those that answered last, the preferred one first.
     private(set) var nodes: [Node] = []
 
     var access: Access { self.view.access }
 
-    package init(_ view: ClusterView) throws {
+    package convenience init(_ view: ClusterView) throws { try self.init(view, on: SystemHost()) }
+
+    init(_ view: ClusterView, on host: any JobHost) throws {
+        self.host = host
         self.view = view
         self.refresh()
         try self.retrying { _ = try self.preferred() }
@@ -35,9 +37,9 @@ package final class ClusterClient {
 
     func refresh() {
         // Learns the addresses. Beside a quick node, a busy one needs more time than that call gives it.
-        _ = self.view.statuses()
+        self.host.discover(&self.view)
         let statuses = self.view.addresses.compactMap { known -> (status: NodeStatus, address: HostPort)? in
-            let reply = ClusterView.ask(known.address, .status, as: self.access, patience: 2000)
+            let reply = self.host.ask(known.address, .status, as: self.access, patience: 2000)
             return reply?.decoded(NodeStatus.self).map { ($0, known.address) }
         }
         // Shuffled, so that a second try may avoid the node that failed the first.
@@ -55,14 +57,14 @@ package final class ClusterClient {
 
     /// Tries three times, and for as long as a failover may take.
     func retrying<Value>(_ body: () throws -> Value) throws -> Value {
-        let deadline = monotonicNow() + Self.patience
+        let deadline = self.host.now + Self.patience
         var attempts = 0
         while true {
             do { return try body() } catch let error as ClientError {
                 attempts += 1
                 guard Impatience.objection == nil else { throw error }
-                guard attempts < 3 || monotonicNow() < deadline else { throw BackupError(error.description) }
-                usleep(300_000)
+                guard attempts < 3 || self.host.now < deadline else { throw BackupError(error.description) }
+                self.host.sleep(300_000_000)
                 self.refresh()
             }
         }
@@ -77,7 +79,7 @@ package final class ClusterClient {
         -> Response
     {
         let node = try node ?? self.preferred()
-        let reply = ClusterView.ask(node.redis, request, as: self.access, patience: request.timeoutMilliseconds)
+        let reply = self.host.ask(node.redis, request, as: self.access, patience: request.timeoutMilliseconds)
         if let response = reply?.decoded(type) { return response }
         guard let error = reply?.adminError else { throw ClientError(description: "node \(node.id) does not answer") }
         if error.code == .unknownRequest { throw BackupError("node \(node.id) is too old for backups: upgrade it") }

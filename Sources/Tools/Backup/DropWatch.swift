@@ -1,7 +1,6 @@
 import AdminAPI
 import BackupFormat
 import Client
-import Platform
 import Synchronization
 
 /// Ends the work on a space that somebody else has dropped. Its clients cannot tell that from a failover, and would go
@@ -13,19 +12,21 @@ final class DropWatch: Sendable {
     private struct State {
         /// The one that has last listed the space comes first.
         var addresses: [HostPort]
-        var probed = monotonicNow()
+        var probed: UInt64
         var isDropped = false
     }
 
     private let name: String
     private let access: Access
+    private let host: any JobHost
     private let state: Mutex<State>
 
     /// - Parameter name: of a space that is known to have existed.
     init(_ name: String, in cluster: ClusterClient) {
         self.name = name
         self.access = cluster.access
-        self.state = Mutex(State(addresses: cluster.nodes.map(\.redis)))
+        self.host = cluster.host
+        self.state = Mutex(State(addresses: cluster.nodes.map(\.redis), probed: cluster.host.now))
     }
 
     static func failure(_ name: String) -> BackupError {
@@ -42,7 +43,7 @@ final class DropWatch: Sendable {
 
     private func objection() -> String? {
         let state = self.state.withLock { $0 }
-        let isDropped = monotonicNow() - state.probed > Self.probeInterval ? self.probe() : state.isDropped
+        let isDropped = self.host.now - state.probed > Self.probeInterval ? self.probe() : state.isDropped
         return isDropped ? "the space was dropped" : nil
     }
 
@@ -57,14 +58,14 @@ final class DropWatch: Sendable {
             state.addresses.swapAt(0, at)
             break
         }
-        state.probed = monotonicNow()
+        state.probed = self.host.now
         self.state.withLock { [state] in $0 = state }
         return state.isDropped
     }
 
     private func spaces(at address: HostPort) -> [SpaceInfo]? {
         let reply = Impatience.with(
-            { nil }, { ClusterView.ask(address, .space(.list), as: self.access, patience: Self.probeMilliseconds) })
+            { nil }, { self.host.ask(address, .space(.list), as: self.access, patience: Self.probeMilliseconds) })
         return reply?.decoded(SpaceList.self)?.spaces
     }
 }

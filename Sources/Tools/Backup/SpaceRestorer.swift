@@ -2,8 +2,6 @@ import AdminAPI
 import BackupFormat
 import Catalog
 import Client
-import Glibc
-import Platform
 import Replication
 
 /// Creates, fills and drops the spaces of one restore.
@@ -155,7 +153,7 @@ final class SpaceRestorer {
     func drop(_ name: String) throws {
         try self.cluster.retrying {
             guard try self.cluster.space(named: name) != nil else { return }
-            self.lastDrop = monotonicNow()
+            self.lastDrop = self.cluster.host.now
             _ = try self.cluster.askOnce(.space(.drop(name: name)), for: SpaceList.self)
         }
     }
@@ -177,7 +175,7 @@ final class SpaceRestorer {
             let outcome = mayHaveSwapped ? "The space is either as it was or as restored" : Self.nothingReplaced
             throw BackupError("swapping: \(error). \(outcome)")
         }
-        self.lastDrop = monotonicNow()
+        self.lastDrop = self.cluster.host.now
         self.awaitCatalogs()
     }
 
@@ -194,8 +192,10 @@ final class SpaceRestorer {
                 resources[node.id] = try? self.cluster.askOnce(.report, at: node, for: NodeReport.self).resources
             }
             let room = RestoreRoom(for: space, on: resources)
-            guard !isEnough(room), let lastDrop, monotonicNow() < lastDrop + Self.freeingTime else { return room }
-            usleep(200_000)
+            guard !isEnough(room), let lastDrop, self.cluster.host.now < lastDrop + Self.freeingTime else {
+                return room
+            }
+            self.cluster.host.sleep(.milliseconds(200))
         }
     }
 

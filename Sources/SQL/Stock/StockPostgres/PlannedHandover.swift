@@ -11,7 +11,7 @@ struct PlannedHandover: Sendable {
         checkpoint: Nanoseconds.seconds(60), successor: Nanoseconds.seconds(5), stopping: Nanoseconds.seconds(2)
     )
 
-    let space: PostgresSpace
+    let space: any ManagedSpace
     let record: FailoverRecord
     let successor: Int
     /// By the operator. If not, the handover goes to the standby that is the best when it is prepared.
@@ -25,7 +25,7 @@ struct PlannedHandover: Sendable {
             return shared.plannedSuccessor
         }
         if let earlier { return earlier == self.successor }
-        self.space.node.startThread("pg-handover") {
+        self.space.startThread("pg-handover") {
             self.prepare()
             self.propose()
             self.space.shared.quietly { $0.plannedSuccessor = nil }
@@ -34,23 +34,23 @@ struct PlannedHandover: Sendable {
     }
 
     private func prepare() {
-        let began = Instant.now
+        let began = self.space.now
         func isWanted() -> Bool {
             let isStopping = self.space.shared.quietly { $0.isStopping }
-            return self.space.isIn(self.record.term) && !(isStopping && .now - began >= Self.limit.stopping)
+            return self.space.isIn(self.record.term) && !(isStopping && self.space.now - began >= Self.limit.stopping)
         }
         // The primary would otherwise write its dirty pages when it has stopped serving.
-        var keepWaiting = within(Self.limit.checkpoint, while: isWanted)
-        let failoverSlots = try? AdminSession(self.space.connect(.direct, self.record), keepWaiting).run(
-            "CHECKPOINT; SELECT count(*) FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'failover' = 'true'",
-            keepWaiting)
-        keepWaiting = within(Self.limit.successor, while: isWanted)
+        var keepWaiting = self.space.within(Self.limit.checkpoint, while: isWanted)
+        let failoverSlots = try? self.space.ask(
+            ["CHECKPOINT; SELECT count(*) FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'failover' = 'true'"],
+            self.record, keepWaiting)
+        keepWaiting = self.space.within(Self.limit.successor, while: isWanted)
         while keepWaiting() {
-            let isReady = self.space.shared.wait(atMost: .milliseconds(50)) { shared -> Bool? in
-                guard let successor = self.choice(in: shared) else { return nil }
-                return shared.record.isReadyToLead(successor, hasFailoverSlots: failoverSlots != ["0"]) ? true : nil
+            let isReady = self.space.wait(atMost: .milliseconds(50)) { shared in
+                guard let successor = self.choice(in: shared) else { return false }
+                return shared.record.isReadyToLead(successor, hasFailoverSlots: failoverSlots != ["0"])
             }
-            if isReady == true { return }
+            if isReady { return }
         }
     }
 

@@ -76,9 +76,7 @@ final class PostgresSpace: Sendable {
         self.logger = logger
     }
 
-    var record: FailoverRecord { self.shared.quietly { $0.record } }
     var isEnded: Bool { self.shared.quietly { $0.isEnded } }
-    func isIn(_ term: Int) -> Bool { self.shared.quietly { $0.record.term == term && !$0.isEnded } }
     func hasLost(_ node: Int) -> Bool { self.shared.quietly { $0.view.lost.contains(node) } }
 
     func gate(of term: Int) -> CommitGate? { self.shared.quietly { $0.gate?.term == term ? $0.gate : nil } }

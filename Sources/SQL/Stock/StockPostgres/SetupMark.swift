@@ -17,10 +17,10 @@ struct SetupMark: Codable, Equatable {
         self.lastBreak = record.lastBreak
     }
 
-    static func stored(in sql: AdminSession) throws -> SetupMark? {
-        let row = try sql.run("SELECT shobj_description('\(Role.superuser)'::regrole, 'pg_authid')")
-        return AdminJSON.decode(SetupMark.self, from: row.first ?? "")
-    }
+    static let query = "SELECT shobj_description('\(Role.superuser)'::regrole, 'pg_authid')"
+
+    static func stored(in sql: AdminSession) throws -> SetupMark? { Self.stored(in: try sql.run(Self.query)) }
+    static func stored(in row: [String]) -> SetupMark? { AdminJSON.decode(SetupMark.self, from: row.first ?? "") }
 
     func store(in sql: AdminSession) throws {
         let text = String(decoding: AdminJSON.encode(self), as: UTF8.self)

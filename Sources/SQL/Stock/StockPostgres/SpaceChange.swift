@@ -1,6 +1,5 @@
 import AdminAPI
 import ByteText
-import Glibc
 import Locking
 import PostgresAccess
 import PostgresFailover
@@ -10,15 +9,16 @@ import SQLText
 
 /// One `space create` or `space alter`, on a thread of its own.
 struct SpaceChange {
-    let space: PostgresSpace
+    let space: any ManagedSpace
     let settings: SpaceSettings
     let nodes: Int
-    private let deadline = Instant.now + .seconds(120)
+    private let deadline: Instant
 
-    init(space: PostgresSpace, settings: SpaceSettings, nodes: Int) {
+    init(space: any ManagedSpace, settings: SpaceSettings, nodes: Int) {
         self.space = space
         self.settings = settings
         self.nodes = nodes
+        self.deadline = space.now + .seconds(120)
     }
 
     /// Returns nil on success.
@@ -91,13 +91,9 @@ struct SpaceChange {
         let statements = self.extensionStatements
         if isNew || self.settings.allowsRoles != nil || !statements.isEmpty { try self.awaitSetup() }
         guard !statements.isEmpty else { return }
-        let record = self.space.record
-        let gate = self.space.gate(of: record.term)
-        try AdminSession(self.space.connect(.session, record), database: self.space.name)
-            .run(statements + "SET search_path = pg_catalog, pg_temp;" + ExtensionGrants.script) {
-                .now < self.deadline
-            }
-        try gate?.hold()
+        try self.space.commit(statements + "SET search_path = pg_catalog, pg_temp;" + ExtensionGrants.script) {
+            self.space.now < self.deadline
+        }
         try self.propose(.alter(from: configured, to: new))
     }
 
@@ -112,20 +108,18 @@ struct SpaceChange {
     /// Until the primary's `RoleKeeper` has followed the record.
     private func awaitSetup() throws {
         while case let shared = self.space.shared.value, shared.view.knowsRoles {
-            let session = try? AdminSession(self.space.connect(.direct, shared.record))
-            if let session, (try? SetupMark.stored(in: session)) == SetupMark(shared.record) { return }
-            guard !shared.isEnded, .now < self.deadline else {
+            if (try? SetupMark.stored(in: self.ask(SetupMark.query))) == SetupMark(shared.record) { return }
+            guard !shared.isEnded, self.space.now < self.deadline else {
                 throw AdminError.timedOut("still waiting for the primary to set up its roles: see its node's log")
             }
-            usleep(100_000)
+            self.space.wait(atMost: .milliseconds(100)) { $0.isEnded }
         }
     }
 
     /// ICU takes any language, and sorts an unknown one like none.
     private func checkLocale(_ locale: String) throws {
         let collation = literal((locale.fields("-").first ?? "").lowercased() + "-x-icu")
-        let session = try AdminSession(self.space.connect(.direct, self.space.record))
-        guard try session.run("SELECT 1 FROM pg_collation WHERE collname = \(collation)").isEmpty else { return }
+        guard try self.ask("SELECT 1 FROM pg_collation WHERE collname = \(collation)").isEmpty else { return }
         throw AdminError.refused("PostgreSQL does not know the locale '\(locale)': give a tag such as en-US")
     }
 
@@ -137,8 +131,7 @@ struct SpaceChange {
         }
         let record = self.space.record
         guard let value = setting.value, record.hasPrimary || !setting.mayOnlyRise else { return }
-        let session = try AdminSession(self.space.connect(.direct, record))
-        let row = try session.run(
+        let row = try self.ask(
             "SELECT setting, context FROM pg_settings WHERE lower(name) = \(literal(setting.name))")
         // A library that is not loaded yet checks its settings itself.
         if row.isEmpty, setting.name.contains(".") { return }
@@ -147,8 +140,7 @@ struct SpaceChange {
                 "\(setting.name) is \(current) and cannot be lowered: standbys need it to replay the WAL")
         }
         // PostgreSQL has no other way to check a value for any setting. It takes no effect without a reload.
-        try session.run("ALTER SYSTEM SET \(quoted(setting.name)) = \(literal(value))")
-        try session.run("ALTER SYSTEM RESET ALL")
+        try self.ask("ALTER SYSTEM SET \(quoted(setting.name)) = \(literal(value))", "ALTER SYSTEM RESET ALL")
     }
 
     /// Settings with which one copy cannot start would stop the others at their next start.
@@ -187,17 +179,22 @@ struct SpaceChange {
     }
 
     private func awaitVersion() throws {
-        guard self.space.shared.wait(atMost: .seconds(10), for: { $0.view.knowsRoles ? true : nil }) == nil else {
-            return
-        }
+        if self.space.wait(atMost: .seconds(10), until: { $0.view.knowsRoles }) { return }
         throw AdminError.refused("the nodes have not agreed on protocol version 8 yet: see `kintsugi node list`")
     }
 
     private func wait(_ what: String, until isDone: (FailoverRecord, _ available: [Int]) -> Bool) throws {
-        let outcome = self.space.shared.wait(atMost: self.deadline - min(self.deadline, .now)) {
-            $0.isEnded ? false : isDone($0.record, $0.view.surroundings.available) ? true : nil
+        let isOver = self.space.wait(atMost: self.deadline - min(self.deadline, self.space.now)) {
+            $0.isEnded || isDone($0.record, $0.view.surroundings.available)
         }
-        guard outcome == true else { throw AdminError.timedOut("still waiting \(what): see `kintsugi space list`") }
+        guard isOver, !self.space.shared.value.isEnded else {
+            throw AdminError.timedOut("still waiting \(what): see `kintsugi space list`")
+        }
+    }
+
+    @discardableResult
+    private func ask(_ statements: String...) throws -> [String] {
+        try self.space.ask(statements, self.space.record, self.space.within(2 * AdminSession.timeout))
     }
 
     private func propose(_ command: FailoverCommand) throws {

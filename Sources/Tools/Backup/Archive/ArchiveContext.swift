@@ -1,8 +1,6 @@
 import AdminAPI
 import BackupFormat
 import Client
-import Glibc
-import Platform
 import Replication
 import Synchronization
 import Telemetry
@@ -12,6 +10,7 @@ final class ArchiveContext: Sendable {
     let name: HistoryName
     let schedule: BackupStatus.Schedule
     let node: Int
+    let host: any JobHost
     private let target: BackupTarget
     private let monitor: NodeMonitor
     private let view: BackupScheduler.View
@@ -19,8 +18,9 @@ final class ArchiveContext: Sendable {
 
     init(
         _ snapshot: NodeSnapshot, _ schedule: BackupStatus.Schedule, _ monitor: NodeMonitor,
-        view: @escaping BackupScheduler.View
+        view: @escaping BackupScheduler.View, on host: any JobHost = SystemHost()
     ) throws {
+        self.host = host
         self.name = HistoryName(ofCluster: snapshot.report.cluster, snapshot.backupStatus)
         self.schedule = schedule
         self.node = snapshot.report.status.id
@@ -43,15 +43,15 @@ final class ArchiveContext: Sendable {
         return (Set(peers.map(\.id) + [self.node]), Set(peers.filter(\.up).map(\.id) + [self.node]))
     }
 
-    func connect() throws -> NodeLinks { try NodeLinks(self.view(self.schedule.tls_ca)) }
+    func connect() throws -> NodeLinks { try NodeLinks(ClusterClient(self.view(self.schedule.tls_ca), on: self.host)) }
 
     func openTarget() throws -> Repository { try self.target.open { self.isCancelled } }
 
     /// Returns early if the work is cancelled.
     func pause(_ length: Nanoseconds) {
-        let end = monotonicNow() + length
-        while !self.isCancelled, case let now = monotonicNow(), now < end {
-            usleep(UInt32(min(end - now, .milliseconds(200)) / 1000))
+        let end = self.host.now + length
+        while !self.isCancelled, case let now = self.host.now, now < end {
+            self.host.sleep(min(end - now, .milliseconds(200)))
         }
     }
 
@@ -59,8 +59,7 @@ final class ArchiveContext: Sendable {
     func keepRunning(
         _ name: String, failed: @escaping @Sendable (String) -> Void, _ work: @escaping @Sendable () throws -> Void
     ) {
-        let thread = JoinableThread()
-        thread.start(name: name) {
+        self.host.startThread(name) {
             while !self.isCancelled {
                 do { try work() } catch {
                     failed(String(decoding: "\(error)".utf8.prefix(300), as: UTF8.self))
@@ -68,6 +67,5 @@ final class ArchiveContext: Sendable {
                 }
             }
         }
-        thread.detach()
     }
 }

@@ -1,8 +1,7 @@
 import AdminAPI
 import BackupFormat
-import Glibc
 import Logging
-import Platform
+import Replication
 import Synchronization
 import Telemetry
 
@@ -12,21 +11,18 @@ struct ArchiveKeeper: Sendable {
     let logger: Logger
     let view: BackupScheduler.View
     let verify: BackupScheduler.Verify
+    var host: any JobHost = SystemHost()
 
     /// It runs until the process ends.
-    func start() {
-        let thread = JoinableThread()
-        thread.start(name: "archive keeper") { self.run() }
-        thread.detach()
-    }
+    func start() { self.host.startThread("archive keeper") { self.run(while: { true }) } }
 
-    private func run() {
+    func run(while isWanted: () -> Bool) {
         var archiver: Archiver?
         var status = BackupStatus()
         var term: UInt32?
         let verification = Verification()
-        while true {
-            usleep(status.isContinuous ? 200_000 : 1_000_000)
+        while isWanted() {
+            self.host.sleep(status.isContinuous ? .milliseconds(200) : .seconds(1))
             guard let snapshot = self.monitor.snapshot else { continue }
             if snapshot.backups.version != status.version { status = snapshot.backupStatus }
             // Another node may have led in between, and archived further.
@@ -39,17 +35,18 @@ struct ArchiveKeeper: Sendable {
             do {
                 let history = HistoryName(ofCluster: snapshot.report.cluster, status)
                 if archiver?.context.schedule != schedule || archiver?.context.name != history {
-                    let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view)
+                    let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view, on: self.host)
                     // Without the authority, so that a missing file is reported as the reason.
-                    archiver = Archiver(context, reportingTo: try ClusterClient(self.view(nil)), logger: self.logger)
+                    archiver = Archiver(
+                        context, reportingTo: try ClusterClient(self.view(nil), on: self.host), logger: self.logger)
                 }
                 try archiver?.reportIfDue(status)
-                if status.isVerificationDue(at: secondsSince1970()), let context = archiver?.context {
+                if status.isVerificationDue(at: self.host.date), let context = archiver?.context {
                     self.startUnlessRunning(verification, context, secrets: snapshot.backups.secrets)
                 }
             } catch {
                 self.logger.warning("cannot record the archive's progress", metadata: ["reason": "\(error)"])
-                sleep(2)
+                self.host.sleep(.seconds(2))
             }
         }
     }
@@ -60,26 +57,24 @@ struct ArchiveKeeper: Sendable {
 
     private func startUnlessRunning(_ verification: Verification, _ context: ArchiveContext, secrets: [UInt8]) {
         guard !verification.isRunning.exchange(true, ordering: .relaxed) else { return }
-        let thread = JoinableThread()
-        thread.start(name: "archive test") {
+        self.host.startThread("archive test") {
             var attempt = BackupStatus.Attempt(
-                node: context.node, target: context.schedule.target, started: secondsSince1970())
+                node: context.node, target: context.schedule.target, started: self.host.date)
             let failure = self.verify(secrets, "\(context.name)") { context.isCancelled }
             attempt.error = failure.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }
-            attempt.ended = secondsSince1970()
+            attempt.ended = self.host.date
             if !context.isCancelled { self.record(attempt, of: context.schedule) }
             // Until this node's catalog has the outcome.
-            sleep(5)
+            self.host.sleep(.seconds(5))
             verification.isRunning.store(false, ordering: .relaxed)
         }
-        thread.detach()
     }
 
     private func record(_ attempt: BackupStatus.Attempt, of schedule: BackupStatus.Schedule) {
         if let error = attempt.error {
             self.logger.error("the test of the archive failed", metadata: ["reason": "\(error)"])
         }
-        _ = try? ClusterClient(self.view(nil)).changeStatus { stored in
+        _ = try? ClusterClient(self.view(nil), on: self.host).changeStatus { stored in
             stored.schedule == schedule ? .report(stored.verified(by: attempt, isRoutine: true)) : nil
         }
     }

@@ -23,7 +23,7 @@ final class Archiver {
     private let cluster: ClusterClient
     private let logger: Logger
     private var reported: (status: ArchiveStatus, at: UInt64)?
-    private var lastBatch: (number: UInt64?, at: UInt64) = (nil, monotonicNow())
+    private var lastBatch: (number: UInt64?, at: UInt64)
 
     init(_ context: ArchiveContext, reportingTo cluster: ClusterClient, logger: Logger) {
         let progress = self.progress
@@ -32,10 +32,12 @@ final class Archiver {
         self.chunks = chunks
         self.cluster = cluster
         self.logger = logger
+        self.lastBatch = (nil, context.host.now)
         chunks.start()
         context.keepRunning(
             "archive",
-            failed: { reason in progress.state.withLock { $0.failure = (reason, $0.failure?.since ?? monotonicNow()) } }
+            failed: { reason in progress.state.withLock { $0.failure = (reason, $0.failure?.since ?? context.host.now) }
+            }
         ) {
             var uploader = try BatchUploader(context, progress, chunks)
             try uploader.run()
@@ -74,7 +76,7 @@ final class Archiver {
             if state.isFenced { changed.fenced = true }
             return .report(changed)
         }
-        self.reported = (status, monotonicNow())
+        self.reported = (status, self.context.host.now)
     }
 
     private func isDue(_ status: ArchiveStatus, awaited: UInt64?) -> Bool {
@@ -82,16 +84,18 @@ final class Archiver {
         guard status != last else { return false }
         let isAwaited = last.keepsWaiting(since: awaited, at: realTime() / 1_000_000)
         let hasNews = status.error != last.error || status.spaces.map(\.state) != last.spaces.map(\.state)
-        return isAwaited || hasNews || monotonicNow() - time >= Self.reportInterval
+        return isAwaited || hasNews || self.context.host.now - time >= Self.reportInterval
     }
 
     /// Nil while there is nothing to say. What this uploader does not know yet stays as its predecessor has reported it.
     private func status(_ state: ArchiveProgress.State, after previous: ArchiveStatus?) -> ArchiveStatus? {
-        if state.batch != self.lastBatch.number { self.lastBatch = (state.batch, monotonicNow()) }
-        let isSilent = monotonicNow() - self.lastBatch.at > Self.silenceLimit
+        if state.batch != self.lastBatch.number { self.lastBatch = (state.batch, self.context.host.now) }
+        let isSilent = self.context.host.now - self.lastBatch.at > Self.silenceLimit
         var status = previous ?? ArchiveStatus(node: self.context.node)
         status.node = self.context.node
-        let failure = state.failure.flatMap { monotonicNow() - $0.since > Self.patienceForFailure ? $0.reason : nil }
+        let failure = state.failure.flatMap {
+            self.context.host.now - $0.since > Self.patienceForFailure ? $0.reason : nil
+        }
         status.error = failure ?? (isSilent ? "the target is slow or does not answer" : nil)
         status.error = status.error ?? self.chunks.failure.withLock { $0 } ?? state.baseFailure
         status.error = status.error.map { String(decoding: $0.utf8.prefix(500), as: UTF8.self) }

@@ -33,8 +33,8 @@ struct BaseJob {
     /// Takes a base of every stream. The uploader has to have begun, so that each base lies within its chain.
     func runRegular(after expected: String?) throws -> Manifest {
         if let expected { try self.repository.confirmPresence(of: expected, in: self.context.name.series) }
-        let deadline = monotonicNow() + .seconds(30)
-        while monotonicNow() < deadline, !self.context.isCancelled {
+        let deadline = self.context.host.now + .seconds(30)
+        while self.context.host.now < deadline, !self.context.isCancelled {
             let archive = self.context.status.archive
             if let error = archive?.error, archive?.batch == nil { throw BackupError(error) }
             if let batch = archive?.batch, let end = try self.repository.end(of: self.context.name, from: batch) {
@@ -48,17 +48,20 @@ struct BaseJob {
 
     func prune(by policy: RetentionPolicy) throws {
         try self.repository.prune(
-            self.context.name.series + BackupName.baseSuffix, of: self.context.name, by: policy, at: secondsSince1970())
+            self.context.name.series + BackupName.baseSuffix, of: self.context.name, by: policy,
+            at: self.context.host.date)
     }
 
     /// - Parameter batch: one that is stored already.
     func run(_ chains: [Chain], suffix: String, after batch: UInt64) throws -> Manifest {
         let firstBatch = Uploader.firstBatch(ofBaseBefore: batch + 1)
-        let founding = try self.links.ask(.founding, at: self.context.node, for: Founding.self)
+        let founding = try self.links.cluster.retrying {
+            try self.links.ask(.founding, at: self.context.node, for: Founding.self)
+        }
         let masterKey = try self.links.cluster.ask(.files(.environment), for: FilesEnvironment.self)
         return try BackupWriter.write(
             to: self.repository, series: self.context.name.series + suffix, cluster: "\(founding.cluster)",
-            started: secondsSince1970(), nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix,
+            started: self.context.host.date, nonce: .random(in: 0 ... .max), isFull: suffix == BackupName.extraSuffix,
             checksAll: self.distrustsTarget
         ) { backup in
             // Listed after the backup's marker is stored, which keeps a sweep from deleting them.
@@ -140,7 +143,7 @@ struct BaseJob {
     /// The leader can ask for a checkpoint at once.
     private func leader(of stream: StreamID) throws(ClientError) -> (node: Int, end: StreamPosition) {
         let request = ArchiveRequest.stretches([StreamQuestion(stream, after: nil)], ofLeader: true)
-        let deadline = monotonicNow() + Self.patienceForLeader
+        let deadline = self.context.host.now + Self.patienceForLeader
         repeat {
             for node in self.links.nodes(preferring: self.context.node).filter(self.context.nodes.up.contains) {
                 if let end = try? self.links.ask(request, at: node, for: [StreamAnswer].self).first?.stretch?.to {
@@ -148,21 +151,21 @@ struct BaseJob {
                 }
             }
             self.context.pause(.milliseconds(200))
-        } while monotonicNow() < deadline && !self.context.isCancelled && !self.isDropped(stream)
+        } while self.context.host.now < deadline && !self.context.isCancelled && !self.isDropped(stream)
         throw ClientError(description: "it has no leader")
     }
 
     private func borrow(_ group: GroupID, holding index: LogIndex, from node: Int) throws -> SnapshotLoan {
-        let began = monotonicNow()
+        let began = self.context.host.now
         var checked = began
-        while monotonicNow() - began < Self.preparationTime, !self.context.isCancelled {
+        while self.context.host.now - began < Self.preparationTime, !self.context.isCancelled {
             if let loan = try self.links.ask(.borrow(group, holding: index), at: node, for: SnapshotLoan?.self) {
                 return loan
             }
             self.context.pause(.milliseconds(50))
-            guard monotonicNow() - checked > Self.patienceForLeader else { continue }
+            guard self.context.host.now - checked > Self.patienceForLeader else { continue }
             _ = try self.leader(of: StreamID(group))
-            checked = monotonicNow()
+            checked = self.context.host.now
         }
         throw ClientError(description: "its checkpoint does not end")
     }

@@ -2,7 +2,6 @@ import AdminAPI
 import Archiving
 import Client
 import Digests
-import Platform
 import Replication
 
 /// One thread's connections to the nodes, for `ArchiveRequest`s.
@@ -11,17 +10,17 @@ final class NodeLinks {
     private static let pauseAfterFailure = Nanoseconds.seconds(3)
 
     let cluster: ClusterClient
-    private var clients: [Int: RedisClient] = [:]
+    private var clients: [Int: JobHost.Connection] = [:]
     private var failedAt: [Int: UInt64] = [:]
     private var version = 0
-    private var refreshedAt = monotonicNow()
+    private var refreshedAt: UInt64
 
-    init(_ view: ClusterView) throws { self.cluster = try ClusterClient(view) }
+    init(_ cluster: ClusterClient) { (self.cluster, self.refreshedAt) = (cluster, cluster.host.now) }
 
     /// Those that have not just failed, the preferred one first.
     func nodes(preferring first: Int) -> [Int] {
         let nodes = self.cluster.nodes.map(\.id).filter { node in
-            self.failedAt[node].map { monotonicNow() - $0 > Self.pauseAfterFailure } ?? true
+            self.failedAt[node].map { self.cluster.host.now - $0 > Self.pauseAfterFailure } ?? true
         }
         return nodes.filter { $0 == first } + nodes.filter { $0 != first }
     }
@@ -30,12 +29,12 @@ final class NodeLinks {
     ///
     /// - Parameter expected: those that are up, by this node's heartbeats.
     func refresh(expecting expected: Set<Int>) {
-        let age = monotonicNow() - self.refreshedAt
+        let age = self.cluster.host.now - self.refreshedAt
         let isStale =
             !expected.isSubset(of: self.cluster.nodes.map(\.id)) || !expected.isDisjoint(with: self.failedAt.keys)
         guard isStale, age > Self.pauseAfterFailure else { return }
         self.cluster.refresh()
-        self.refreshedAt = monotonicNow()
+        self.refreshedAt = self.cluster.host.now
     }
 
     /// Whether all nodes have it. False in doubt.
@@ -54,13 +53,11 @@ final class NodeLinks {
         let reply: RedisReply
         do {
             let client = try self.client(of: node)
-            client.limit(request.timeoutMilliseconds)
-            reply = try client.command(
-                ["KINTSUGI"] + AdminRequest.backup(.archive(Base64.encode(request.encoded))).words)
+            reply = try client(.backup(.archive(Base64.encode(request.encoded))), request.timeoutMilliseconds).get()
             self.failedAt[node] = nil
         } catch {
             self.clients[node] = nil
-            self.failedAt[node] = monotonicNow()
+            self.failedAt[node] = self.cluster.host.now
             throw ClientError(description: "node \(node): \(error.description)")
         }
         guard case .bulk(let bytes) = reply else {
@@ -81,17 +78,12 @@ final class NodeLinks {
         throw failure
     }
 
-    private func client(of node: Int) throws(ClientError) -> RedisClient {
+    private func client(of node: Int) throws(ClientError) -> JobHost.Connection {
         if let client = self.clients[node] { return client }
         guard let address = self.cluster.nodes.first(where: { $0.id == node })?.redis else {
             throw ClientError(description: "its address is unknown")
         }
-        let access = self.cluster.access
-        let client = try RedisClient(
-            host: address.host, port: address.port, tls: access.tls, local: access.local, timeoutMilliseconds: 2000)
-        if let login = access.login, case .error(let text) = try client.command(login) {
-            throw ClientError(description: text)
-        }
+        let client = try self.cluster.host.connect(to: address, as: self.cluster.access)
         self.clients[node] = client
         return client
     }
