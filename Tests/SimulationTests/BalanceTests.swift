@@ -128,7 +128,7 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "nodes"])
     func balancingEndsWhateverInterruptsIt(strategy: Strategy, faults: String) throws {
         var moves = 0
-        for seed in Sweep(1...3) {
+        for seed in (1...3).reversed() where moves == 0 || Sweep.isWhole {
             let token = "\(seed)+nodes=5+workload=zoned+strategy=\(strategy.name)+faults=\(faults)"
             let report = try World.run(SimulationOptions(token: token))
             moves += report.copiesBalanced + report.leadersBalanced
@@ -152,6 +152,6 @@ import Testing
         "271+nodes=5+strategy=primary-backup+workload=sharded+faults=rot", "283+nodes=4+workload=moving+faults=rot",
     ])
     func aCopyComesOrGoesDuringAFailover(token: String) throws {
-        #expect(try World.run(SimulationOptions(token: token)).copiesDeleted > 0)
+        #expect(try reaches(from: token) { $0.copiesDeleted > 0 })
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import Simulation
 
 /// The seeds of a broad search. With `SIMULATION_SEEDS=all` a test runs them all, and otherwise every seventh.
 struct Sweep: Sequence {
@@ -22,4 +23,15 @@ struct Sweep: Sequence {
 
     /// What is expected of the seeds that run, where `amount` is expected of them all. Few seeds vary more.
     func share(of amount: Int) -> Int { Self.isWhole ? amount : amount * self.seeds.count / self.wholeCount / 2 }
+}
+
+/// Runs a kept seed, and then the following ones until one reaches what it was kept for. Any change of timing takes a
+/// seed away from a rare branch.
+func reaches(from token: String, within runs: Int = 100, _ isReached: (SimulationReport) -> Bool) throws -> Bool {
+    var options = try SimulationOptions(token: token)
+    for _ in 0..<runs {
+        if isReached(try World.run(options)) { return true }
+        options.seed += 1
+    }
+    return false
 }

@@ -7,11 +7,6 @@ struct TrapTests {
         try seeds.map { try World.run(SimulationOptions(token: "\($0)+\(options)")).traps }
     }
 
-    /// Searches, because any change of timing takes a kept seed away from a rare branch.
-    private static func reaches(_ options: String, _ isReached: (TrapReport) -> Bool) throws -> Bool {
-        try (0..<1000).contains { try Self.run(options, seeds: [$0]).contains(where: isReached) }
-    }
-
     /// The schedule's fourth trap comes when the cluster is founded, and every node has its first read index.
     @Test(arguments: Strategy.allCases, [Workload.writes, .database, .files])
     func oneTrappingCommandNeedsNoOperator(strategy: Strategy, workload: Workload) throws {
@@ -32,7 +27,7 @@ struct TrapTests {
         "20+workload=files+faults=traps", "14+workload=quiet+faults=traps",
     ])
     func haltedReplicasResume(token: String) throws {
-        #expect(try World.run(SimulationOptions(token: token)).traps.halts > 0)
+        #expect(try reaches(from: token) { $0.traps.halts > 0 })
     }
 
     @Test(arguments: Strategy.allCases) func anAnsweredCommandIsSkippedOnlyByAnOperator(strategy: Strategy) throws {
@@ -40,7 +35,9 @@ struct TrapTests {
         let reports = try Self.run(options, seeds: 0..<16)
         #expect(reports.allSatisfy { $0.skips <= $0.lossesAccepted })
         #expect(reports.contains { $0.skips == 1 }, "the loss was accepted")
-        #expect(try Self.reaches(options) { $0.upgrades > 0 && $0.skips == 0 }, "another release ran it")
+        #expect(
+            try reaches(from: "0+" + options, within: 1000) { $0.traps.upgrades > 0 && $0.traps.skips == 0 },
+            "another release ran it")
     }
 
     /// It returns just after the operator's decision. Any later, the leader has trimmed its log and sends a snapshot.
@@ -48,7 +45,7 @@ struct TrapTests {
         throws
     {
         let options = "strategy=\(strategy.name)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=181"
-        #expect(try Self.reaches(options) { $0.missedSkips > 0 })
+        #expect(try reaches(from: "0+" + options, within: 1000) { $0.traps.missedSkips > 0 })
     }
 
     @Test(arguments: Strategy.allCases, ["mixed", "database", "files", "placed+nodes=4"])

@@ -21,7 +21,7 @@ extension FilesProcess {
         // Out of turn too, as when nodes disagree about who is reachable.
         guard
             self.packingTurn.isDue(work, at: self.node.member, of: self.group, view, now: self.now)
-                || self.world.random.chance(1, in: 4)
+                || self.files.random.chance(1, in: 4)
         else { return nil }
         var draft = PackDraft(packBytes: packBytes)
         for (number, bytes) in machine.looseContents(packBytes: packBytes) { draft.add(bytes, as: number) }

@@ -48,7 +48,7 @@ extension FilesProcess {
         let isPacker = self.core.contents.contentsView.packer(of: self.group) == self.node.member
         let decision = self.surveyTurn.decide(machine.wear, isShortOfRoom: isShort, isPacker: isPacker, now: self.now)
         // Out of turn too, as runs are short.
-        guard decision == .now || decision == .later && self.world.random.chance(1, in: 8) else { return false }
+        guard decision == .now || decision == .later && self.files.random.chance(1, in: 8) else { return false }
         let findings = machine.survey.sparseChunks(isShortOfRoom: isShort, blockBytes: 2)
         self.surveyTurn.surveyed(machine.wear, isShortOfRoom: isShort, findings, took: 0)
         let load = self.files

@@ -128,7 +128,7 @@ final class FilesProcess {
 
     private func transmit(to peer: FilesProcess, _ body: @escaping () -> Void) {
         let (world, from, to) = (self.world, self.node.index, peer.node.index)
-        if !world.network.isCut(from, to) { peer.after(world.network.delay(from, to, &world.random), body) }
+        if !world.network.isCut(from, to) { peer.after(world.network.delay(from, to), body) }
     }
 
     // MARK: Writing
@@ -156,7 +156,7 @@ final class FilesProcess {
                 full: self.rooms.full(for: purpose)
             )
             .map {
-                Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.world.random.next(), high: 0))
+                Chunk(name: $0, length: UInt32(length), check: Hash128(low: self.files.random.next(), high: 0))
             }
         }
         let finish = { (reply: FilesReply?) in
@@ -175,7 +175,7 @@ final class FilesProcess {
                 outcomes.append(isEnough)
                 guard outcomes.count == chunks.count else { return }
                 // The rest of an upload can take long.
-                let pause = self.world.random.below(self.world.random.chance(1, in: 8) ? .milliseconds(400) : 100_000)
+                let pause = self.files.random.below(self.files.random.chance(1, in: 8) ? .milliseconds(400) : 100_000)
                 self.after(pause) {
                     guard !outcomes.contains(false) else { return try finish(nil) }
                     self.submit(.write, name(chunks, placement.version).encoded, finish)
@@ -315,7 +315,7 @@ final class FilesProcess {
         self.call(source) { (peer, answer: @escaping (Bool) -> Void) in
             // In half of the runs contents take longer to copy than the log.
             let copying =
-                peer.world.options.variation.copiesChunksAtOnce ? 0 : peer.world.random.below(.milliseconds(100))
+                peer.world.options.variation.copiesChunksAtOnce ? 0 : peer.files.random.below(.milliseconds(100))
             peer.after(copying) { answer(peer.disk.holds(chunk)) }
         } done: { isFound in
             guard isFound == true else { return self.fetch(chunk, from: sources.dropFirst(), done) }

@@ -152,7 +152,13 @@ final class SimulatedNode {
     var isRetryArmed = false
     var lastJournalEvent: Nanoseconds = 0
 
-    init(index: Int, cluster: ClusterID, member: MemberID, disk: SimulatedDisk) {
+    /// For how long its disk and its turns take.
+    var diskRandom: Random
+    var turnRandom: Random
+
+    init(index: Int, cluster: ClusterID, member: MemberID, disk: SimulatedDisk, _ options: SimulationOptions) {
+        self.diskRandom = options.generator(of: "disk \(index)")
+        self.turnRandom = options.generator(of: "turns \(index)")
         self.index = index
         self.member = member
         self.founder = member

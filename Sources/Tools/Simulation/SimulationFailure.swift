@@ -1,3 +1,4 @@
+package import NodeCore
 package import Replication
 
 /// What must hold in every run.
@@ -24,7 +25,7 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case logBounded
     /// No replica finds its log contradicted by a leader's.
     case noDivergence
-    /// No program meets an entry of a later version than it knows.
+    /// No program meets an entry of a later version than it knows, or goes back to an earlier agreed version.
     case programsKnowTheLog
     /// Equal applied indexes, equal states.
     case equalStates
@@ -184,6 +185,7 @@ package struct SimulationReport: Sendable {
     package var seed: UInt64 = 0
     /// Of every event of the run.
     package var traceHash: UInt64 = 0
+    package var marks = CoverageMarks()
     package var events = 0
     /// Simulated time.
     package var duration: Nanoseconds = 0

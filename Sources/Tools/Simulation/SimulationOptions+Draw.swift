@@ -16,12 +16,19 @@ extension SimulationOptions {
         (.deletions, 150), (.lateDeaths, 150), (.fullDisks, 300),
     ]
 
+    /// Each part of a run has a generator of its own, so that one more draw in one part changes no other's numbers.
+    func generator(of part: String) -> Random {
+        let start = self.seed ^ self.noise &* 0x9e37_79b9_7f4a_7c15
+        return part.utf8.reduce(into: Random(seed: start)) { $0 = Random(seed: $0.next() ^ UInt64($1)) }
+    }
+
     /// These options with the given ones drawn from the seed. Each kind of space has a third of the runs.
     package func drawing(_ drawn: [Drawn] = Drawn.allCases) -> SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
         let others = Workload.allCases.filter {
-            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions].contains($0)
+            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions, .scaled]
+                .contains($0)
         }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))
@@ -32,6 +39,9 @@ extension SimulationOptions {
 
         let reads = pick([ReadMode.quorum, .quorum, .lease])
         if random.chance(1, in: 16) { faults = (.traps, 300) }
+        if random.chance(1, in: 128), drawn.contains(.workload), drawn.contains(.faults) {
+            (workload, faults) = (.scaled, (.lasting, 400))
+        }
 
         var options = self
         if drawn.contains(.reads) { options.reads = reads }

@@ -11,7 +11,7 @@ extension World {
         node.peers[peer.index].dial += 1
         let number = node.peers[peer.index].dial
         self.after(
-            self.network.delay(node.index, peer.index, &self.random),
+            self.network.delay(node.index, peer.index),
             .arrivedDial(node.index, life: node.life, to: peer.index, purpose, number: number, since: self.now))
     }
 
@@ -27,7 +27,7 @@ extension World {
                 .milliseconds(50),
                 .arrivedDial(node.index, life: node.life, to: peer.index, purpose, number: number, since: since))
         }
-        let back = self.network.delay(peer.index, node.index, &self.random)
+        let back = self.network.delay(peer.index, node.index)
         if self.network.isCut(node.index, peer.index) || self.network.isCut(peer.index, node.index)
             || peer.power == .off
         {
@@ -75,7 +75,7 @@ extension World {
 
     func dialEnded(_ node: SimulatedNode, _ peer: SimulatedNode, number: UInt64, _ outcome: PeerDialling.Outcome) {
         guard node.peers[peer.index].dial == number else { return }
-        let step = node.peers[peer.index].dialling.dialEnded(outcome, chance: self.random.next())
+        let step = node.peers[peer.index].dialling.dialEnded(outcome, chance: self.network.random.next())
         if step.isGone {
             self.note(.refused, node, UInt64(peer.number))
             self.begin(node)
@@ -96,12 +96,12 @@ extension World {
 
     func send(_ payload: SimulatedConnection.Payload, _ connection: SimulatedConnection, from end: Int) {
         let to = 1 - end
-        var delay = self.network.delay(connection.nodes[end], connection.nodes[to], &self.random)
+        var delay = self.network.delay(connection.nodes[end], connection.nodes[to])
         if case .bytes(let bytes) = payload {
             delay += self.network.transmit(bytes.count, connection.nodes[end], connection.nodes[to], now: self.now)
         }
         // The kernel sends it again after its timeout, twice the time after each loss.
-        if self.happens(.packetLoss) { delay += .milliseconds(200) << self.random.below(2) }
+        if self.happens(.packetLoss) { delay += .milliseconds(200) << self.network.random.below(2) }
         let arrival = max(connection.lanes[to].lastArrival + 1, self.now + delay)
         connection.lanes[to].lastArrival = arrival
         connection.lanes[to].payloads.append(payload)
@@ -158,7 +158,7 @@ extension World {
             if case .end = payload { return }
             if connection.states[1 - end] != .closed, !self.network.isCut(node.index, sender) {
                 self.after(
-                    self.network.delay(node.index, sender, &self.random), .reset(connection, end: 1 - end))
+                    self.network.delay(node.index, sender), .reset(connection, end: 1 - end))
             }
             return
         }
@@ -250,7 +250,7 @@ extension World {
             let stalled = connection.lanes[end].stalled
             guard stalled > 0 else { continue }
             connection.lanes[end].stalled = 0
-            var time = max(connection.lanes[end].lastArrival, self.now + self.random.below(200_000_000))
+            var time = max(connection.lanes[end].lastArrival, self.now + self.network.random.below(200_000_000))
             for _ in 0..<stalled {
                 time += 1
                 self.queue.add(.arrival(connection, end: end), at: time)
@@ -261,7 +261,7 @@ extension World {
 
     /// The process's connections end: its kernel tells the peers, unless it is gone too.
     func closeConnections(of node: SimulatedNode, isTold: Bool) {
-        let teardown = self.random.below(60_000_000)
+        let teardown = self.network.random.below(60_000_000)
         for connection in self.network.connections where connection.nodes.contains(node.index) {
             let end = connection.end(of: node.index)
             guard connection.lives[end] == node.life, connection.states[end] != .closed else { continue }
@@ -271,7 +271,7 @@ extension World {
                 let to = 1 - end
                 let arrival = max(
                     connection.lanes[to].lastArrival + 1,
-                    self.now + teardown + self.network.delay(node.index, connection.nodes[to], &self.random))
+                    self.now + teardown + self.network.delay(node.index, connection.nodes[to]))
                 connection.lanes[to].lastArrival = arrival
                 connection.lanes[to].payloads.append(.end)
                 self.queue.add(.arrival(connection, end: to), at: arrival)
@@ -343,7 +343,7 @@ extension World {
         let syncAge = node.journal?.oldestUnfinishedSync.map { node.instant(at: self.now) - $0 } ?? 0
         for peer in self.nodes where peer !== node {
             let isLost = self.happens(.heartbeatLoss)
-            let arrival = self.now + self.network.delay(node.index, peer.index, &self.random)
+            let arrival = self.now + self.network.delay(node.index, peer.index)
             guard !isLost, peer.isRunning, node.core!.roster.isKnown(peer.member.node),
                 !self.network.losesDatagrams(node.index, peer.index)
             else { continue }

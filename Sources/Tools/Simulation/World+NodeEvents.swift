@@ -8,6 +8,7 @@ import Replication
 extension World {
     func took(_ event: NodeEvent, _ node: SimulatedNode) throws {
         func raw(_ group: GroupID) -> UInt64 { group.rawValue }
+        if let mark = event.mark { self.counts.marks.reach(mark) }
         switch event {
         case .roleChanged(let group, let role, let term, let leader):
             self.note(

@@ -28,7 +28,10 @@ extension World {
     }
 
     /// A command that pauses looks its keys up again each time, and has to come further all the same.
-    var leastTurnWork: Int { self.applications == nil && self.evicting == nil ? 1 : 4096 }
+    var leastTurnWork: Int {
+        if self.options.workload == .scaled { return 1 << 20 }
+        return self.applications == nil && self.evicting == nil ? 1 : 4096
+    }
 
     /// The empty state of a node's groups.
     func makeMachine(for node: SimulatedNode) -> @Sendable (SpaceKind, GroupID) -> any StateMachine {
@@ -61,6 +64,9 @@ extension World {
     /// Whether a standing fault hits this occasion.
     func happens(_ kind: FaultKind) -> Bool {
         let perThousand = self.schedule.model[kind]
-        return self.phase == .faults && perThousand > 0 && self.random.chance(perThousand, in: 1000)
+        guard self.phase == .faults, perThousand > 0 else { return false }
+        let isOfPackets = kind == .packetLoss || kind == .heartbeatLoss
+        return isOfPackets
+            ? self.network.random.chance(perThousand, in: 1000) : self.random.chance(perThousand, in: 1000)
     }
 }

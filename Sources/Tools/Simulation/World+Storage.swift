@@ -6,9 +6,9 @@ import Replication
 /// The threads of a node's journal and snapshots: how long they take, and what they tell its core.
 extension World {
     func syncLatency(_ node: SimulatedNode, isNewFile: Bool) -> Nanoseconds {
-        var latency = 100_000 + self.random.below(600_000)
-        if self.random.chance(1, in: 50) { latency += self.random.below(12_000_000) }
-        if node.diskExtra > 0 { latency += self.random.below(node.diskExtra) }
+        var latency = 100_000 + node.diskRandom.below(600_000)
+        if node.diskRandom.chance(1, in: 50) { latency += node.diskRandom.below(12_000_000) }
+        if node.diskExtra > 0 { latency += node.diskRandom.below(node.diskExtra) }
         return node.slowSync + (isNewFile ? latency * 4 : latency)
     }
 
@@ -21,7 +21,8 @@ extension World {
     }
 
     private func workLatency(_ node: SimulatedNode) -> Nanoseconds {
-        100_000 + self.random.below(1_500_000) + (node.diskExtra > 0 ? self.random.below(node.diskExtra) / 4 : 0)
+        100_000 + node.diskRandom.below(1_500_000)
+            + (node.diskExtra > 0 ? node.diskRandom.below(node.diskExtra) / 4 : 0)
     }
 
     func snapshotWorked(_ node: SimulatedNode) throws {
@@ -114,7 +115,7 @@ extension World {
                 self.note(.journalWritten, node, ticket)
                 if self.options.bug == .completesBeforeSync { continue }
             }
-            let at = max(self.now + 20_000 + self.random.below(60_000), node.lastJournalEvent + 1)
+            let at = max(self.now + 20_000 + node.diskRandom.below(60_000), node.lastJournalEvent + 1)
             node.lastJournalEvent = at
             self.queue.add(.journalTold(node.index, life: node.life, event), at: at)
         }

@@ -18,7 +18,7 @@ extension World {
     func scheduleTurn(_ node: SimulatedNode) {
         guard !node.isTurnScheduled else { return }
         node.isTurnScheduled = true
-        self.after(10_000 + self.random.below(60_000), .turn(node.index, life: node.life))
+        self.after(10_000 + node.turnRandom.below(60_000), .turn(node.index, life: node.life))
     }
 
     func turn(_ node: SimulatedNode) throws {
@@ -91,6 +91,7 @@ extension World {
                 UInt64(core.effects.replies.count))
         }
         self.trace.mix(core.effects)
+        self.counts.marks.formUnion(core.effects.marks)
         try self.invariants.note(records: core.effects.records, node: node)
         self.checks.tails.noteWritten(core.effects.records)
         self.trial?.turned(core)

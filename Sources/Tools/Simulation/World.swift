@@ -53,6 +53,7 @@ package final class World {
     let cluster: ClusterID
     /// Every start is given it.
     let seed: ClusterSeed
+    /// For starts and deaths.
     var random: Random
     var queue = EventQueue<Event>()
     /// Simulated time since the run began.
@@ -122,17 +123,17 @@ package final class World {
 
     package init(_ options: SimulationOptions) {
         self.options = options
-        var random = Random(seed: options.seed ^ options.noise &* 0x9e37_79b9_7f4a_7c15)
+        var random = options.generator(of: "world")
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
-        self.checkpointBytes = (16 << 10) + Int(random.below(112 << 10))
+        self.checkpointBytes = (options.workload == .scaled ? 2 << 20 : 16 << 10) + Int(random.below(112 << 10))
         self.sickAfter = .milliseconds(300) + random.below(.milliseconds(3700))
         self.cluster = ClusterID(high: random.next(), low: random.next())
         let seconds = Int((options.faultTime + options.recoveryBound) / 1_000_000_000) + 1
         self.maxEvents = options.maxEventsPerSecond * seconds
         self.trace = Trace(limit: options.traceTail)
         let machines = options.nodes + (self.schedule.model[.nodeChange] > 0 ? NodeChanges.machines : 0)
-        self.network = SimulatedNetwork(nodes: machines, random: &random)
+        self.network = SimulatedNetwork(nodes: machines, random: options.generator(of: "network"))
         var seed = ClusterSeed(nodes: [], random: { 0 })
         seed.cluster = self.cluster
         for index in 0..<machines {
@@ -141,7 +142,8 @@ package final class World {
             if index < options.nodes {
                 seed.peers.append(ClusterSeed.Node(member: member, host: "10.0.0.\(index + 1)", port: 7101))
             }
-            let node = SimulatedNode(index: index, cluster: self.cluster, member: member, disk: SimulatedDisk())
+            let node = SimulatedNode(
+                index: index, cluster: self.cluster, member: member, disk: SimulatedDisk(), options)
             node.bootOffset = 1_000_000_000 + random.below(1 << 42)
             node.wallOffset = Self.beginningOfTime + random.below(4_000_000_000) / 8
             node.isOutside = index >= options.nodes
@@ -160,7 +162,7 @@ package final class World {
         }
         let workload = self.options.workload
         let hasDatabase = [.database, .moving, .filling].contains(workload)
-        let hasOwnSpaces = workload.placesSpaces || hasDatabase || workload == .files || workload == .evicting
+        let hasOwnSpaces = workload.placesSpaces || hasDatabase || [.files, .evicting, .scaled].contains(workload)
         self.loads = [self.clientLoad, self.spaceOperator]
         if !hasOwnSpaces, self.options.variation.hasPassingSpaces || self.options.bug?.concernsSpaces == true {
             self.spaces = add(SpaceLoad(self))
@@ -174,6 +176,7 @@ package final class World {
         if hasDatabase { self.database = add(DatabaseLoad(self)) }
         if workload == .filling { self.ballast = Ballast(self) }
         if workload == .files { self.files = add(FilesLoad(self)) }
+        if workload == .scaled { self.loads.append(ScaledLoad(self)) }
         if workload == .access { self.access = add(AccessLoad(self)) }
         if self.schedule.model[.nodeChange] + self.schedule.model[.drain] > 0 { self.changes = add(NodeChanges(self)) }
     }

@@ -3,6 +3,7 @@ import Replication
 /// A workload, a kind of fault or a check. The world owns it, and it keeps its own state.
 class WorldPart {
     unowned let world: World
+    lazy var random = self.options.generator(of: "\(Self.self)")
 
     init(_ world: World) { self.world = world }
 }

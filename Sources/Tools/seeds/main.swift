@@ -1,31 +1,50 @@
 import Glibc
+import NodeCore
 import Replication
 import Simulation
 
 // `seeds WORD [RUNS]`: for whoever changes a core and does not want to wait for the whole program, whose `kintsugi simulate` can do
 // more. One run that fails tells its story; of several each has a line. `--draw` draws each run's options from its seed,
-// but keeps `+reads=lease`.
+// but keeps `+reads=lease`. `--marks` prints the coverage marks of each run.
 
 let draws = CommandLine.arguments.contains("--draw")
-let words = CommandLine.arguments.filter { $0 != "--draw" }
+let printsMarks = CommandLine.arguments.contains("--marks")
+let words = CommandLine.arguments.filter { $0 != "--draw" && $0 != "--marks" }
 guard words.count > 1, var options = try? SimulationOptions(token: words[1]),
     let runs = words.count > 2 ? UInt(words[2]) : 1
 else {
-    print("usage: seeds [--draw] WORD [RUNS], as in: seeds 0+nodes=5+faults=rot 200")
+    print("usage: seeds [--draw] [--marks] WORD [RUNS], as in: seeds 0+nodes=5+faults=rot 200")
     exit(64)
 }
 let drawn = SimulationOptions.Drawn.allCases.filter { $0 != .reads || options.reads == .quorum }
+// A campaign of this length must reach every mark but those that need aimed runs.
+let wholeCampaign: UInt = 3000
+let aimed: Set<CoverageMark> = [
+    .holesUnrecoverable, .entriesDiscarded, .batchCutForLog, .droppedWhileAway, .takeoverAfterRestoration,
+    .outsiderAppoints,
+    .tailDamaged, .streamEndsUnderConsensus, .lossSettledInSilence,
+]
+var missed =
+    draws && options.reads == .quorum && runs >= wholeCampaign
+    ? CoverageMark.allCases.filter { !aimed.contains($0) } : []
 var failed = 0
 var traceHash: UInt64 = 0
 for _ in 0..<runs {
     do {
-        traceHash = try (traceHash &* 31) ^ World.run(draws ? options.drawing(drawn) : options).traceHash
+        let run = draws ? options.drawing(drawn) : options
+        let report = try World.run(run)
+        traceHash = (traceHash &* 31) ^ report.traceHash
+        missed.removeAll(where: report.marks.contains)
+        if printsMarks {
+            print(CoverageMark.allCases.filter(report.marks.contains).reduce(run.token) { "\($0) \($1)" })
+        }
     } catch {
         failed += 1
         print(runs == 1 ? error.description : "\(error.token): \(error.invariant): \(error.detail)")
-        fflush(nil)
     }
+    fflush(nil)
     options.seed &+= 1
 }
 print("\(failed) of \(runs) runs failed; trace hash \(String(traceHash, radix: 16))")
-exit(failed == 0 ? 0 : 1)
+for mark in missed { print("no run reached \(mark)") }
+exit(failed == 0 && missed.isEmpty ? 0 : 1)

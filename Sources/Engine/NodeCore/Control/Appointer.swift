@@ -220,6 +220,7 @@ final class Appointer: CorePart {
     /// space has a primary again.
     func hear(_ standing: Standing, of id: GroupID) {
         let isOutsider = self.table.groups[id].map { !$0.replica.membership.all.contains(self.configuration.me) }
+        self.effects.marks.reach(.outsiderAppoints, if: isOutsider == true && self.system.isLeader)
         if isOutsider ?? (self.table.guests[id] != nil) { self.decisions.hear(standing, of: id) }
     }
 

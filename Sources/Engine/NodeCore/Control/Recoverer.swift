@@ -147,6 +147,7 @@ extension Recoverer {
                 group.replica.leader.map(restoration.restored.contains) ?? true,
                 group.durableEnd == log.position, self.isUnelectable(group, after: restoration)
             else { continue }
+            self.effects.marks.reach(.takeoverAfterRestoration)
             let end = GroupRecord.LogEnd(index: log.position.index, term: log.position.term)
             let recovery = Recovery(
                 group: group.id, madeOf: record.version, primary: self.turn.present, end: end, lost: [])

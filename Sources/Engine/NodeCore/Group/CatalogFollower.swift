@@ -69,7 +69,7 @@ final class CatalogFollower: CorePart {
         }
         let dropped = self.table.recovered.values.filter { !$0.isDropped && catalog.spaces.hasDropped($0.group) }
         for group in dropped.sorted(by: { $0.group < $1.group }) {
-            // Dropped while this node was away.
+            self.effects.marks.reach(.droppedWhileAway)
             self.table.recovered[group.group] = nil
             self.forget(group.group)
         }

@@ -76,7 +76,7 @@ package final class IncidentReporter: CorePart {
         if !catalog.takesFacts, let stall = self.roster.presence.lastStall(now: self.now),
             self.now - stall.upperBound < Self.patienceForCatalog
         {
-            return
+            return self.effects.marks.reach(.frozenBeforeLedger)
         }
         self.book.noteSupervisedFailovers()
         for record in self.legacy.records(from: &self.book.outbox, for: catalog, now: self.book.reading.wall) {

@@ -63,6 +63,7 @@ package final class ServiceWatch: CorePart {
     /// A request leaves the queue for admission, and its wait goes on.
     func admitted(at entrance: Entrance, arrival: Instant) {
         guard self.now - arrival >= ServiceMeter.slightWait, entrance.admitted.last?.at != self.now else { return }
+        self.effects.marks.reach(.waitForAdmission)
         entrance.admitted = entrance.admitted.suffix(Self.maxAdmitted - 1) + [(arrival, self.now)]
     }
 

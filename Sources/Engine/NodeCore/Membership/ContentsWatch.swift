@@ -124,7 +124,10 @@ package final class ContentsWatch: CorePart {
         guard let round = self.chunks.returnRound else { return true }
         if self.chunks.progress[id]?.missing ?? 0 > 0 { return true }
         // A primary that is still appointed may serve the others, and be out of this node's reach alone.
-        return self.table.groups[id]?.servedBy == nil ? !self.hasCompleted(round, in: id) : self.owes(round, in: id)
+        guard self.table.groups[id]?.servedBy != nil else { return !self.hasCompleted(round, in: id) }
+        guard self.owes(round, in: id) else { return false }
+        self.effects.marks.reach(.chunksOwedWhileCutOff, if: self.hasCompleted(round, in: id))
+        return true
     }
 
     var lacksContents: Bool { self.chunks.groups.contains { self.lacksContents(of: $0) } }

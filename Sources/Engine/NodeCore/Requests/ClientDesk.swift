@@ -229,6 +229,7 @@ package final class ClientDesk: CorePart {
     /// the client its own later writes.
     func refuseReads(before sequence: UInt64, in group: Entrance) {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
+        self.effects.marks.reach(.readsOvertakenBySnapshot)
         for _ in commands { self.deliver(.notRead, to: client, of: nil) }
     }
 

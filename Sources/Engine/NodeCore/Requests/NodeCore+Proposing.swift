@@ -83,7 +83,10 @@ extension NodeCore {
             for block in group.queue {
                 let bytes = block.commands.count + CommandsPayload.blockHeaderBytes
                 // A large one has an entry to itself.
-                guard count == 0 || size + bytes <= maxBytes else { break }
+                guard count == 0 || size + bytes <= maxBytes else {
+                    self.effects.marks.reach(.batchCutForLog)
+                    break
+                }
                 guard count == 0 || memory + block.expectedMemory <= room.bytes else { break }
                 memory += block.expectedMemory
                 size += bytes
@@ -92,6 +95,7 @@ extension NodeCore {
             }
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
+            self.effects.marks.reach(.entryAheadOfCatalog, if: !self.system.hasState)
             CommandsPayload.begin(limit: room.stateLimit, version: self.table.entryVersion, in: &payload)
             var writes = 0
             for at in 0..<count {

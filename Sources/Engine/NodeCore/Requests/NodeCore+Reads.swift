@@ -96,6 +96,7 @@ extension NodeCore {
                 self.desk.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:
                 let asks = batch.awaitedTime.triedInVain(at: group.appliedIndex, logEnd: group.replica.lastIndex)
+                self.effects.marks.reach(.readAsksForTimeAgain, if: asks && batch.awaitedTime.isSettled(at: .max))
                 if asks { self.askForTime(group) }
                 return false
             }

@@ -36,6 +36,8 @@ package final class NodeEffects {
     package var events: [NodeEvent] = []
     /// There is more to do: run another turn at once.
     package var wantsTurn = false
+    /// All that this run has reached.
+    package internal(set) var marks = CoverageMarks()
 
     package init() {}
 

@@ -60,6 +60,8 @@ package final class TailKeeper: CorePart {
         guard !self.reports.isEmpty || !self.catalog.records.all.isEmpty,
             system.hasState, system.origin.state == .open, system.origin.isEmpty
         else { return }
+        self.effects.marks.reach(
+            .streamEndsUnderConsensus, if: self.catalog.records.all.isEmpty && !self.reports.ends.isEmpty)
         let ledger = self.catalog.tails
         let me = self.configuration.me
         let isRecent = self.table.hasAgreed(on: .recovery)
@@ -120,6 +122,7 @@ package final class TailKeeper: CorePart {
         let isDone =
             self.differencesFromLedger.isEmpty
             && (isCounted(self.hasEnded) || self.roster.hasLasted(since, Self.patienceForEnds))
+        self.effects.marks.reach(.lossSettledInSilence, if: isDone && !isCounted(self.hasEnded))
         self.audibleSince[group] = isDone ? nil : since
         return isDone
     }

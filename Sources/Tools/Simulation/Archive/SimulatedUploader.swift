@@ -229,7 +229,7 @@ final class SimulatedUploader {
     private func delay(from: SimulatedNode, to: SimulatedNode) -> Nanoseconds? {
         guard from !== to else { return 20_000 }
         guard !self.world.network.isCut(from.index, to.index) else { return nil }
-        return self.world.network.delay(from.index, to.index, &self.archive.random)
+        return self.world.network.delay(from.index, to.index)
     }
 
     // MARK: A planted bug

@@ -13,6 +13,7 @@ final class Checks: WorldPart {
     private lazy var reads = ReadCheck(self.world)
     private lazy var succession = SuccessionCheck(self.world)
     private(set) lazy var tails = TailCheck(self.world)
+    private lazy var versions = self.nodes.map { _ in (life: 0, agreed: UInt16(0)) }
 
     /// Starts the checks that look at the cluster now and then.
     func begin() {
@@ -33,6 +34,10 @@ final class Checks: WorldPart {
             throw Violation(.partsAreConsistent, "node \(node.number): \(error)")
         }
         self.tails.notePledges(of: core, node)
+        let version = (life: node.life, agreed: core.agreedVersion)
+        guard version >= exchange(&self.versions[node.index], with: version) else {
+            throw Violation(.programsKnowTheLog, "node \(node.number) has gone back to version \(version.agreed)")
+        }
     }
 
     /// When all is quiet: states, ledgers and the clients' history.

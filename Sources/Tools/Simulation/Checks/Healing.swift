@@ -14,7 +14,7 @@ final class Healing: WorldPart {
         self.healedAt = self.now
         self.faults.heal()
         for node in self.nodes where !node.isRunning {
-            self.after(self.world.random.below(50_000_000), .start(node.index, life: node.life))
+            self.after(self.random.below(50_000_000), .start(node.index, life: node.life))
         }
         self.after(.milliseconds(20), .poll)
     }
@@ -40,7 +40,9 @@ final class Healing: WorldPart {
         }
         let timeForRoom = self.world.ballast?.timeForRoom ?? 0
         let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
-        guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive else {
+        // Simulated snapshots are written in small blocks, at about 3 MB a second, and a repair may need three rounds.
+        let timeForBytes: Nanoseconds = self.options.workload == .scaled ? .seconds(40) : 0
+        guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive + timeForBytes else {
             if let ballast = self.world.ballast, self.phase != .recovering, ballast.isUnfinished {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }

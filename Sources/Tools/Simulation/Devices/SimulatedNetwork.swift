@@ -87,14 +87,17 @@ struct SimulatedNetwork {
     /// All that are not closed at both ends.
     var connections: [SimulatedConnection] = []
 
-    init(nodes: Int, random: inout Random) {
+    var random: Random
+
+    init(nodes: Int, random: Random) {
+        self.random = random
         self.count = nodes
         self.cuts = Array(repeating: 0, count: nodes * nodes)
         self.extra = Array(repeating: 0, count: nodes * nodes)
         self.streamCuts = self.cuts
         self.datagramCuts = self.cuts
         self.base = []
-        for _ in 0..<nodes * nodes { self.base.append(50_000 + random.below(400_000)) }
+        for _ in 0..<nodes * nodes { self.base.append(50_000 + self.random.below(400_000)) }
     }
 
     enum Packets {
@@ -157,10 +160,10 @@ struct SimulatedNetwork {
         }
     }
 
-    func delay(_ from: Int, _ to: Int, _ random: inout Random) -> Nanoseconds {
+    mutating func delay(_ from: Int, _ to: Int) -> Nanoseconds {
         let at = from * self.count + to
-        let slow = self.extra[at] > 0 ? random.below(self.extra[at]) : 0
+        let slow = self.extra[at] > 0 ? self.random.below(self.extra[at]) : 0
         let distance = self.distant.map { $0.node == from || $0.node == to ? $0.latency : 0 } ?? 0
-        return distance + self.base[at] + random.below(self.base[at]) + slow + self.latency
+        return distance + self.base[at] + self.random.below(self.base[at]) + slow + self.latency
     }
 }

@@ -27,7 +27,7 @@ final class SimulatedThreads: Scheduler, @unchecked Sendable {
     init(_ world: World, on node: SimulatedNode) {
         self.world = world
         self.node = node
-        self.random = Random(seed: world.random.next())
+        self.random = Random(seed: world.database!.random.next())
     }
 
     /// Time passes between two looks, too.

@@ -33,7 +33,7 @@ final class ClockFaults: WorldPart {
     /// Once for each machine, before anything happens: how far its clocks are off, in parts of a million.
     func drawDrifts() {
         for node in self.nodes where self.world.happens(.clockDrift) {
-            node.drift = Int64(self.world.random.below(20_001)) - 10_000
+            node.drift = Int64(self.random.below(20_001)) - 10_000
         }
     }
 }

@@ -303,11 +303,11 @@ extension FaultKind {
                 $0.world.traps?.injectLatentTrap(&$1)
             }
         case .narrowLink:
-            .optional(3, "the link to a node carries 0.25 to 8 Mbit/s, for seconds") {
+            .optional(3, "the link to a node carries 0.25 to 8 Mbit/s, for seconds; 2 to 1,000 under `scaled`") {
                 $0.network.injectNarrowLink(&$1)
             }
         case .lastingSlowDisk:
-            .optional(3, "every sync of a disk takes up to 2 s, for seconds") {
+            .optional(3, "every sync of a disk takes up to 3 s, for seconds") {
                 $0.sickDisks.injectLastingSlowDisk(&$1)
             }
         case .catchUp:

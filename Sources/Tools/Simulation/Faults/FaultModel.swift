@@ -229,6 +229,14 @@ package struct FaultModel: Sendable, Equatable {
         return model
     }
 
+    /// Narrow links, slow disks and absent nodes last for seconds, so all other faults come in their midst.
+    package static var lasting: FaultModel {
+        var model = FaultModel()
+        model.meanInterval = .milliseconds(600)
+        (model[.narrowLink], model[.lastingSlowDisk], model[.outage]) = (30, 10, 10)
+        return model
+    }
+
     /// Spaces change their strategies again and again, in the midst of all other faults.
     package static var strategies: FaultModel {
         var model = FaultModel()
@@ -287,7 +295,7 @@ package struct FaultModel: Sendable, Equatable {
 // MARK: Words
 
 /// As words, separated by commas: first a preset (`default`, `elections`, `disks`, `states`, `rot`,
-/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `links`,
+/// `full-logs`, `any-file`, `networks`, `nodes`, `strategies`, `tails`, `twins`, `clocks`, `ambushes`, `outages`, `lasting`, `links`,
 /// `rollbacks`, `deletions`, `traps`, `none`; without one, `none`), then changes:
 /// `KIND` with its usual weight, `KIND=WEIGHT`, `no-KIND`, `every=MS` for the mean interval, `swarm` or `steady`.
 extension FaultModel: CustomStringConvertible {
@@ -297,6 +305,7 @@ extension FaultModel: CustomStringConvertible {
             ("states", .states), ("rot", .rot), ("full-logs", .fullLogs), ("any-file", .anyFile),
             ("networks", .networks), ("nodes", .nodes), ("strategies", .strategies),
             ("tails", .tails), ("twins", .twins), ("clocks", .clocks), ("ambushes", .ambushes), ("outages", .outages),
+            ("lasting", .lasting),
             ("links", .links), ("rollbacks", .rollbacks), ("deletions", .deletions), ("traps", .traps),
         ]
     }

@@ -42,14 +42,14 @@ final class ProcessFaults: WorldPart {
     /// A vote is promised and its voter dies: the moments in which a promise that is not kept shows.
     func considerDeathAtElection() {
         guard self.world.happens(.deathAtElection) else { return }
-        let node = self.anyNode(&self.world.random)
-        self.after(self.world.random.below(4_000_000), .kill(node.index, life: node.life))
+        let node = self.anyNode(&self.random)
+        self.after(self.random.below(4_000_000), .kill(node.index, life: node.life))
     }
 
     func killAtElection(_ node: SimulatedNode) {
         guard self.phase == .faults else { return }
         self.world.counts.faults += 1
-        var draw = Random(seed: self.world.random.next())
+        var draw = Random(seed: self.random.next())
         self.world.kill(node, &draw)
         self.after(draw.below(3_000_000), .start(node.index, life: node.life))
     }

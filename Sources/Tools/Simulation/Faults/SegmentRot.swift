@@ -276,6 +276,6 @@ final class SegmentRot: WorldPart {
         node.power = .down
         node.life += 1
         guard self.world.putAside(node, after: node.lastRun) else { return }
-        self.after(1_000_000 + self.world.random.below(20_000_000), .start(node.index, life: node.life))
+        self.after(1_000_000 + self.random.below(20_000_000), .start(node.index, life: node.life))
     }
 }

@@ -11,7 +11,7 @@ final class SickDisks: WorldPart {
 
     func injectLastingSlowDisk(_ draw: inout Random) {
         let node = self.anyNode(&draw)
-        node.slowSync = .milliseconds(300) + draw.below(.milliseconds(1700))
+        node.slowSync = .milliseconds(300) + draw.below(.milliseconds(2700))
         self.note(.slowDisk, node, node.slowSync)
         self.after(.seconds(4) + draw.below(.seconds(6))) { node.slowSync = 0 }
     }

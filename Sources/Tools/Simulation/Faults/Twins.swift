@@ -26,7 +26,7 @@ final class Twins: WorldPart {
     private func dials(
         _ twin: NodeIdentity, beside node: SimulatedNode, _ peer: SimulatedNode, until end: Nanoseconds
     ) {
-        self.after(.milliseconds(1) + self.world.random.below(.milliseconds(100))) {
+        self.after(.milliseconds(1) + self.random.below(.milliseconds(100))) {
             guard self.now < end, self.phase == .faults else { return }
             guard peer.isAwake else { return self.dials(twin, beside: node, peer, until: end) }
             self.begin(peer)

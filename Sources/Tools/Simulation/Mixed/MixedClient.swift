@@ -8,6 +8,7 @@ final class MixedClient {
     private static let steps = 30...200
 
     private unowned let world: World
+    private var random: Random
     private let workload: MixedWorkload
     private var session: MountSession?
     private var done = 0
@@ -15,6 +16,7 @@ final class MixedClient {
 
     init(_ world: World) {
         self.world = world
+        self.random = world.options.generator(of: "mixed client")
         self.workload = MixedWorkload(seed: world.options.seed, version: Feature.agreeingFiles.version)
         self.pause()
     }
@@ -32,7 +34,7 @@ final class MixedClient {
     var isSettled: Bool { !self.isWaiting && (self.hasEnded || self.session == nil && !self.mayBegin) }
 
     private func pause() {
-        self.world.after(self.world.random.below(.milliseconds(10))) { world in
+        self.world.after(self.random.below(.milliseconds(10))) { world in
             guard world.phase != .done, !self.hasEnded else { return }
             if self.session != nil || self.mayBegin { self.act() } else { self.pause() }
         }
@@ -40,7 +42,7 @@ final class MixedClient {
 
     private func act() {
         guard let ticket = self.session?.begin() else {
-            return self.send(.openSession(nonce: self.world.random.next())) { reply, _ in
+            return self.send(.openSession(nonce: self.random.next())) { reply, _ in
                 if case .session(let id) = reply { self.session = MountSession(id) }
             }
         }
@@ -66,10 +68,10 @@ final class MixedClient {
             self.send(command, take)
         }
         self.isWaiting = true
-        guard let process = world.files?.processes[world.anyNode(&world.random).index] else {
+        guard let process = world.files?.processes[world.anyNode(&self.random).index] else {
             return world.after(.milliseconds(10)) { _ in retry() }
         }
-        world.after(.milliseconds(50) + world.random.below(.milliseconds(300))) { _ in retry() }
+        world.after(.milliseconds(50) + self.random.below(.milliseconds(300))) { _ in retry() }
         process.after(100_000) {
             process.submit(.write, command.encoded) { reply in
                 guard let reply, !isOver else { return }

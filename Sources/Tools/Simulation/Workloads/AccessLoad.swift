@@ -39,7 +39,6 @@ final class AccessLoad: WorldPart, SimulatedLoad {
     private static let firstKeys = KeyRing(key: [UInt8](repeating: 0, count: keyBytes))
     private static let event = AuditEvent(time: 0, node: 0, user: "", address: "", action: "", outcome: .done)
 
-    private lazy var random = Random(seed: self.options.seed ^ 0x6163_6365_7373)
     private var processes: [Int: Process] = [:]
     /// By machine. A disk that is replaced gets the current key from its operator, so these survive it.
     private var savedKeys: [Int: KeyRing] = [:]
@@ -329,7 +328,9 @@ final class AccessLoad: WorldPart, SimulatedLoad {
         wish.copies = 1 + UInt8(draw.below(UInt64(core.nodes.count) + 1))
         guard (try? core.control.planner.place(&wish)) != nil else { return }
         let copies = Int(wish.copies)
-        let prefersUp = !wish.isPlaced || wish.members.count == copies || wish.members.allSatisfy { core.isUp($0.node) }
+        // A drained node that is cut off sees no voter up.
+        let hasChoice = wish.isPlaced && core.nodes.contains { core.isUp($0.node) }
+        let prefersUp = !hasChoice || wish.members.count == copies || wish.members.allSatisfy { core.isUp($0.node) }
         let hasAllWriters = core.nodes.allSatisfy {
             !core.disks.takesWrites($0.node, for: .contents) || wish.members.contains($0)
         }

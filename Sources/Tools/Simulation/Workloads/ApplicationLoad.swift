@@ -16,7 +16,6 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         case other
     }
 
-    private lazy var random = Random(seed: self.options.seed ^ 0x6170_7073)
     private var open: [ClientID: Question] = [:]
     private var lastClient = ApplicationLoad.firstClient
     /// Jobs and messages, each with a number of its own.

@@ -27,7 +27,7 @@ struct BankClient {
     private static let accounts = 6
 
     static func start(in process: DatabaseProcess) {
-        let seed = process.world.random.next()
+        let seed = process.world.database!.random.next()
         process.clients += 1
         process.threads.start {
             var client = BankClient(

@@ -45,7 +45,7 @@ final class BucketCleanup: FilesPart {
         let doomed = self.doomed ?? self.condemnObjects()
         self.doomed = doomed
         guard doomed.isEmpty else {
-            guard let process = self.files.processes[self.anyNode(&self.world.random).index] else { return }
+            guard let process = self.files.processes[self.anyNode(&self.random).index] else { return }
             return process.after(100_000) {
                 process.submit(.write, FilesCommand.remove(doomed, .none).encoded) { reply in
                     if case .removed? = reply { self.doomed = [] }

@@ -11,8 +11,8 @@ final class ChunkSpread: FilesPart {
 
     func act() {
         guard self.isOn, self.phase == .faults else { return }
-        self.after(self.world.random.below(.seconds(3))) { self.act() }
-        let (node, copies) = (self.anyNode(&self.world.random), UInt8(2 + self.world.random.below(2)))
+        self.after(self.random.below(.seconds(3))) { self.act() }
+        let (node, copies) = (self.anyNode(&self.random), UInt8(2 + self.random.below(2)))
         self.after(.milliseconds(200)) {
             guard let process = self.files.processes[node.index] else { return }
             process.after(100_000) { process.submit(.write, FilesCommand.spread(copies: copies).encoded) { _ in } }

@@ -13,7 +13,7 @@ final class ClientLoad: WorldPart, SimulatedLoad {
             for _ in 0..<self.options.connectionsPerNode { self.clients.addSlot(node: node) }
         }
         for slot in self.clients.slots.indices {
-            self.after(20_000_000 + self.world.random.below(60_000_000), .client(slot))
+            self.after(20_000_000 + self.random.below(60_000_000), .client(slot))
         }
     }
 
@@ -42,7 +42,7 @@ final class ClientLoad: WorldPart, SimulatedLoad {
         if self.phase == .settling || self.phase == .done { return }
         let pause =
             self.phase == .demanding ? .milliseconds(40) : self.options.workload.meanPause(nodes: self.options.nodes)
-        self.after(pause / 4 + self.world.random.below(pause * 3 / 2), .client(slot))
+        self.after(pause / 4 + self.random.below(pause * 3 / 2), .client(slot))
         if self.phase == .faults, self.world.trial?.isQuiet == true { return }
         self.findNode(for: slot)
         let node = self.nodes[self.clients.slots[slot].node]
@@ -50,14 +50,14 @@ final class ClientLoad: WorldPart, SimulatedLoad {
         if self.clients.slots[slot].connection == 0 { self.clients.connect(slot) }
         if self.phase == .demanding { return try self.demand(slot, node) }
         guard self.clients.slots[slot].owed.count < self.options.workload.maxPipeline else { return }
-        for _ in 0..<1 + self.world.random.below(self.options.workload.batch) { try self.ask(slot, node) }
+        for _ in 0..<1 + self.random.below(self.options.workload.batch) { try self.ask(slot, node) }
     }
 
     private func ask(_ slot: Int, _ node: SimulatedNode) throws {
         let workload = self.options.workload
-        let key = workload.keys.lowerBound + Int(self.world.random.below(UInt64(workload.keys.count)))
+        let key = workload.keys.lowerBound + Int(self.random.below(UInt64(workload.keys.count)))
         var kind = Operation.Kind.get
-        if self.world.random.chance(workload.writes, in: 100) {
+        if self.random.chance(workload.writes, in: 100) {
             kind =
                 switch Clients.keys[key].kind {
                 case .list: .append
@@ -66,7 +66,7 @@ final class ClientLoad: WorldPart, SimulatedLoad {
                 case .expiring: .setExpiring
                 }
         }
-        if self.world.random.chance(1, in: 40) { kind = .wait }
+        if self.random.chance(1, in: 40) { kind = .wait }
         if workload == .locks, kind == .setExpiring, !self.checks.lifetimes.mayLock() { kind = .get }
         try self.ask(kind, key: key, slot, node)
     }
@@ -258,7 +258,7 @@ final class ClientLoad: WorldPart, SimulatedLoad {
         let node = self.nodes[self.clients.slots[slot].node]
         // What it still owes on the old connection it answers first.
         guard node.isOutside || node.hasLeft, self.clients.slots[slot].connection == 0 else { return }
-        self.clients.slots[slot].node = self.anyNode(&self.world.random).index
+        self.clients.slots[slot].node = self.anyNode(&self.random).index
     }
 
     /// What a client asks for with the operation of this number.

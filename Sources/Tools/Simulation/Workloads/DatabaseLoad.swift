@@ -32,7 +32,7 @@ final class DatabaseLoad: WorldPart, SimulatedLoad {
             if let group = self.group {
                 guard self.world.placed == nil || core.visits.sqlHost(of: group) == node.member.node else { continue }
                 let process = DatabaseProcess(self.world, on: node, group)
-                process.keepsCopy = self.world.placed != nil && self.world.random.chance(1, in: 2)
+                process.keepsCopy = self.world.placed != nil && self.random.chance(1, in: 2)
                 if process.keepsCopy { core.visits.beginSQLSession(in: group) }
                 self.processes[node.index] = process
                 self.followStrategy(at: node)
@@ -164,7 +164,8 @@ final class DatabaseProcess: DatabaseLog, @unchecked Sendable {
         self.threads = SimulatedThreads(world, on: node)
         // So little that commits go in parts.
         self.database = Database(
-            world.database!.views, log: self, me: Lane.Writer(node: node.member.node, instance: world.random.next()),
+            world.database!.views, log: self,
+            me: Lane.Writer(node: node.member.node, instance: world.database!.random.next()),
             maxCommandBytes: 2000, scheduler: self.threads)
     }
 

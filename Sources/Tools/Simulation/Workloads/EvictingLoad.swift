@@ -18,7 +18,6 @@ final class EvictingLoad: WorldPart, SimulatedLoad {
 
     /// 0 is none.
     private var quota: Int { self.options.variation.evictsByQuota ? 8 << 10 : 0 }
-    private lazy var random = Random(seed: self.options.seed ^ 0x6576_6963_74)
     private var group: GroupID?
     private var lastClient = EvictingLoad.clients.lowerBound
     private var open: [ClientID: (question: Question, node: Int, life: Int)] = [:]

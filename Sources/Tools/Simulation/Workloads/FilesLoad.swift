@@ -135,16 +135,16 @@ final class FilesLoad: WorldPart, SimulatedLoad {
 
     private func objectClientActs() {
         guard self.phase != .done else { return }
-        self.after(self.world.random.below(.milliseconds(60))) { self.objectClientActs() }
+        self.after(self.random.below(.milliseconds(60))) { self.objectClientActs() }
         guard self.phase == .faults else {
             guard let node = self.nodesWithoutPut.first, let process = self.processes[node.index] else { return }
             return self.cleanup.hasSmallDisks ? self.cleanup.putAgain(at: process) : self.put(at: process)
         }
-        guard let process = self.processes[self.anyNode(&self.world.random).index] else { return }
-        let object = Int(self.world.random.below(UInt64(self.objects.count + 1)))
+        guard let process = self.processes[self.anyNode(&self.random).index] else { return }
+        let object = Int(self.random.below(UInt64(self.objects.count + 1)))
         guard object < self.objects.count, self.objects[object].state == .acknowledged
         else { return self.put(at: process) }
-        switch self.world.random.below(3) {
+        switch self.random.below(3) {
         case 0: self.put(at: process)
         case 1: self.get(object, at: process)
         default:
@@ -156,7 +156,7 @@ final class FilesLoad: WorldPart, SimulatedLoad {
     }
 
     private func put(at process: FilesProcess) {
-        let (object, count, isHealed) = (self.objects.count, 1 + Int(self.world.random.below(3)), self.phase != .faults)
+        let (object, count, isHealed) = (self.objects.count, 1 + Int(self.random.below(3)), self.phase != .faults)
         self.objects.append(Object())
         process.after(100_000) {
             try process.write(chunks: count) { chunks, source in

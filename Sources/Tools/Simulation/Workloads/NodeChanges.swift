@@ -89,11 +89,11 @@ final class NodeChanges: WorldPart, SimulatedLoad {
             } else if known == nil, !machine.isGoing {
                 // Its peers refuse it from now on; it may hear so later.
                 machine.isGoing = true
-                self.after(self.world.random.below(.milliseconds(500))) { self.takeOut(machine) }
+                self.after(self.random.below(.milliseconds(500))) { self.takeOut(machine) }
             } else if machine.hasLeft, known?.isLeaving == false {
                 // Who was to take its place was removed.
                 machine.hasLeft = false
-                self.after(self.world.random.below(.milliseconds(200)), .start(machine.index, life: machine.life))
+                self.after(self.random.below(.milliseconds(200)), .start(machine.index, life: machine.life))
             }
         }
     }
@@ -105,12 +105,12 @@ final class NodeChanges: WorldPart, SimulatedLoad {
         machine.founder = member
         machine.member = member
         machine.register = register
-        self.after(self.world.random.below(.milliseconds(300)), .start(machine.index, life: machine.life))
+        self.after(self.random.below(.milliseconds(300)), .start(machine.index, life: machine.life))
     }
 
     private func takeOut(_ machine: SimulatedNode) {
         self.note(.leaves, machine)
-        var draw = Random(seed: self.world.random.next())
+        var draw = Random(seed: self.random.next())
         self.world.kill(machine, &draw)
         machine.isOutside = true
         machine.isGoing = false

@@ -35,7 +35,6 @@ final class PlacedLoad: WorldPart, SimulatedLoad {
         var next: [UInt32: UInt32] = [:]
     }
 
-    lazy var random = Random(seed: self.options.seed ^ 0x706c_6163_6564)
     private var lastNumber: UInt32 = 0
     /// The catalog lacks a space at this index of its log, and at all before.
     private(set) var lastIndexWithout: LogIndex = 0

@@ -7,6 +7,7 @@ import Replication
 /// which order.
 final class SimulatedMount {
     private unowned let world: World
+    private var random: Random
     private let name: UInt8
     private var session: MountSession?
     private var node: Int
@@ -21,13 +22,14 @@ final class SimulatedMount {
 
     init(_ world: World, name: UInt8) {
         self.world = world
+        self.random = world.options.generator(of: "mount \(name)")
         self.name = name
         self.node = Int(name) % world.nodes.count
         for thread in 0..<Self.threads { self.pause(thread, before: 0) }
     }
 
     private func pause(_ thread: UInt8, before step: UInt32) {
-        self.world.after(self.world.random.below(.milliseconds(150))) { world in
+        self.world.after(self.random.below(.milliseconds(150))) { world in
             guard self.unserved.contains(thread) else { return }
             if world.files!.hasMountSessions { self.change(thread, step) } else { self.pause(thread, before: step) }
         }
@@ -35,7 +37,7 @@ final class SimulatedMount {
 
     private func change(_ thread: UInt8, _ step: UInt32) {
         guard let ticket = self.session?.begin() else {
-            return self.send(.openSession(nonce: self.world.random.next())) { reply in
+            return self.send(.openSession(nonce: self.random.next())) { reply in
                 if case .session(let id)? = reply, self.session == nil { self.session = MountSession(id) }
                 self.pause(thread, before: step)
             }
@@ -67,7 +69,7 @@ final class SimulatedMount {
         let process = world.files!.processes[node]
         // The request waits in the socket of a frozen node, also after the mount has left.
         if let process { process.after(100_000) { process.submit(.write, command.encoded, finish) } }
-        let timeout = process == nil ? .milliseconds(10) : .milliseconds(50) + world.random.below(.milliseconds(400))
+        let timeout = process == nil ? .milliseconds(10) : .milliseconds(50) + self.random.below(.milliseconds(400))
         world.after(timeout) { _ in finish(nil) }
     }
 

@@ -44,11 +44,11 @@ final class SmallObjects: FilesPart {
 
     func act() {
         guard self.phase == .faults else { return }
-        self.after(self.world.random.below(.milliseconds(40))) { self.act() }
-        guard let process = self.files.processes[self.anyNode(&self.world.random).index] else { return }
-        let choice = self.world.random.below(6)
+        self.after(self.random.below(.milliseconds(40))) { self.act() }
+        guard let process = self.files.processes[self.anyNode(&self.random).index] else { return }
+        let choice = self.random.below(6)
         guard choice >= 3, self.acknowledged.count > 8,
-            let object = self.acknowledged.randomElement(using: &self.world.random)
+            let object = self.acknowledged.randomElement(using: &self.random)
         else {
             let object = self.states.count
             self.states.append(.sent)

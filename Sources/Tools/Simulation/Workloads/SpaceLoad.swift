@@ -18,7 +18,6 @@ final class SpaceLoad: WorldPart, SimulatedLoad {
         case increment(GroupID)
     }
 
-    private lazy var random = Random(seed: self.options.seed ^ 0x7370_6163_6573)
     private var made = 0
     private var spaces: [GroupID: Space] = [:]
     private var open: [ClientID: Question] = [:]

@@ -60,7 +60,7 @@ final class SpaceOperator: WorldPart, SimulatedLoad {
         guard ![.locks, .access].contains(self.options.workload) else { return }
         let bound: Int64 = 100_000
         for node in self.nodes {
-            let slew = Int64(self.world.random.below(UInt64(4 * bound))) - 2 * bound
+            let slew = Int64(self.random.below(UInt64(4 * bound))) - 2 * bound
             node.slew = min(max(slew, -bound), bound)
         }
     }
@@ -69,7 +69,7 @@ final class SpaceOperator: WorldPart, SimulatedLoad {
     private func askForLeases() {
         guard self.phase == .faults else { return }
         self.after(.milliseconds(150)) { self.askForLeases() }
-        guard let node = self.anyOperatorsNode(&self.world.random), let core = node.core else { return }
+        guard let node = self.anyOperatorsNode(&self.random), let core = node.core else { return }
         for space in core.spaces where space.reads.mode == .quorum && space.strategy.allowsLeases && !space.isHidden {
             self.choose(.lease, for: space, at: node)
         }

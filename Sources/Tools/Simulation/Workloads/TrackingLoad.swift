@@ -42,7 +42,6 @@ final class TrackingLoad: WorldPart, SimulatedLoad {
     private static let maxTrackedKeys = 3
     private static let increment = Array("redis.call('publish', KEYS[1], redis.call('incr', KEYS[1]))".utf8)
 
-    private lazy var random = Random(seed: self.options.seed ^ 0x7472_6163_6b69_6e67)
     private var connections: [ClientID: Client] = [:]
     private var invalidatedKeys = 0
     let hearsAdmissions = true

@@ -3,7 +3,7 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving, access, filling, tracking, transactions
+    case sharded, moving, access, filling, tracking, transactions, scaled
 
     package var explanation: String {
         switch self {
@@ -26,6 +26,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .files: "beside `quiet`: objects of chunks at every node, and mounts that retry at other nodes"
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
         case .access: "beside `quiet`: users change and the cluster's key is rotated, through every node"
+        case .scaled: "beside `quiet`: 1 to 200 caches, some idle, with values and transactions of 1 byte to 8 MiB"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
@@ -38,7 +39,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled:
             60
         }
     }
@@ -49,7 +50,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled:
             0...Clients.keys.count - 1
         }
     }
@@ -64,8 +65,11 @@ package enum Workload: String, Sendable, CaseIterable {
     /// what they ask together stays the same.
     func meanPause(nodes: Int) -> Nanoseconds {
         let pause: Nanoseconds =
-            [.quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking]
-                .contains(self)
+            [
+                .quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking,
+                .scaled,
+            ]
+            .contains(self)
             ? .milliseconds(600) : .milliseconds(60)
         return nodes > 3 ? pause * 2 : pause
     }
