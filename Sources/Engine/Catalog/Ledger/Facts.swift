@@ -67,7 +67,12 @@ package struct NodeCondition: Fact {
 
     /// Whether two observers have plainly seen the same thing, which then gets one number.
     func isSameSymptom(as other: NodeCondition) -> Bool {
-        guard self.subject == other.subject, self.run == other.run else { return false }
+        guard self.subject == other.subject else { return false }
+        guard self.run == other.run else {
+            // A leader that has restarted may not know the lost disk's last run.
+            return self.cause == .diskLost && other.cause == .diskLost && other.run == 0 && self.filing.revision > 0
+                && !self.filing.isClosed
+        }
         // Each new leader finds a lost disk again, until its node is back.
         if self.cause == .diskLost, other.cause == .diskLost,
             !self.filing.isClosed || other.time <= self.time.later(by: self.back ?? .max)
