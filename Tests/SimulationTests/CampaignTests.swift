@@ -75,6 +75,7 @@ struct CampaignTests {
         "910128+strategy=primary-backup+ticks=300+workload=files+faults=traps",
         "910143+strategy=primary-backup+reads=lease+workload=pipelined+faults=any-file",
         "920190+strategy=primary-backup+ticks=300+workload=evicting+faults=traps",
+        "952780+strategy=primary-backup+reads=lease+ticks=750+workload=applications+faults=links",
         "9100000+nodes=4+strategy=in-sync+workload=placed",
         "3+nodes=5+strategy=primary-backup+workload=placed",
         "56100065+reads=lease+ticks=400+workload=locks+faults=nodes",

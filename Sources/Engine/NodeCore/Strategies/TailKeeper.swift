@@ -119,9 +119,11 @@ package final class TailKeeper: CorePart {
         }
         let isAudible = isCounted { self.hasEnded($0, $1) || self.roster.isUp($0) }
         let since = isAudible ? self.audibleSince[group] ?? self.now : nil
+        // A node learns what became of its own clients' writes only when it applies an entry of the new term.
+        let hasCaughtUp = self.table.groups[group].map { $0.appliedPosition.term == $0.replica.term } ?? true
         let isDone =
             self.differencesFromLedger.isEmpty
-            && (isCounted(self.hasEnded) || self.roster.hasLasted(since, Self.patienceForEnds))
+            && (isCounted(self.hasEnded) || hasCaughtUp && self.roster.hasLasted(since, Self.patienceForEnds))
         self.effects.marks.reach(.lossSettledInSilence, if: isDone && !isCounted(self.hasEnded))
         self.audibleSince[group] = isDone ? nil : since
         return isDone
