@@ -128,6 +128,7 @@ import Testing
     @Test(arguments: Strategy.allCases, ["default", "nodes"])
     func balancingEndsWhateverInterruptsIt(strategy: Strategy, faults: String) throws {
         var moves = 0
+        // The faults of one run can leave no moment for a move, so the next seed is tried.
         for seed in (1...3).reversed() where moves == 0 || Sweep.isWhole {
             let token = "\(seed)+nodes=5+workload=zoned+strategy=\(strategy.name)+faults=\(faults)"
             let report = try World.run(SimulationOptions(token: token))

@@ -8,6 +8,7 @@ struct CampaignTests {
         var seen: Set<String> = []
         for seed in UInt64(0)..<3000 {
             let options = SimulationOptions(seed: seed).drawing()
+            // It has only caches, and faults of its own.
             if options.workload == .scaled { continue }
             let kind = [.database, .files].contains(options.workload) ? options.workload.rawValue : "cache"
             for fault in FaultKind.allCases where options.faults[fault] > 0 {
