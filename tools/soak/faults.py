@@ -70,6 +70,8 @@ class Fault:
     is_command: bool = False
     # The longest pause at healthy nodes, in seconds, by the fault model. None if it takes the majority.
     pause: float | None = 3
+    # A command that has the node's data copied again. It comes after the round's load, which may fill the link.
+    remedy: tuple[str, ...] = ()
 
 
 def packets(*matches: str) -> Injection:
@@ -139,7 +141,6 @@ def delete_chunks(scene: Scene) -> Iterator[None]:
         if path.is_file():
             path.unlink(missing_ok=True)
     yield
-    scene.cluster.insist("files", "repair", "files")
 
 
 @contextmanager
@@ -223,7 +224,7 @@ FAULTS = {
     "restart": Fault(downtime(lambda scene: scene.cluster.stop(scene.node)), ("stopped",), ends_process=True),
     "new-disk": Fault(readmission(empty_disk), ("disk lost",), ends_process=True, destroys=True),
     "deleted-segment": Fault(downtime(delete_newest_segment), ("disk lost", "rot"), ends_process=True, destroys=True),
-    "deleted-chunks": Fault(delete_chunks, ("rot",)),
+    "deleted-chunks": Fault(delete_chunks, ("rot",), remedy=("files", "repair", "files")),
     "drain": Fault(drain, is_command=True),
     "scrub": Fault(scrub, is_command=True),
     "full-disk": Fault(lambda scene: scene.disk.kept_full(), ("disk full",), is_long=True),

@@ -137,9 +137,8 @@ class Rounds:
         began = time.monotonic()
         led: list[str] = []
         commanded: list[str] = []
-        scale = (
-            None if self._options.plain else draw_scale(random, self._options.largest * MEGABYTE, scene.fault.destroys)
-        )
+        needs_rebuild = scene.fault.destroys or bool(scene.fault.remedy)
+        scale = None if self._options.plain else draw_scale(random, self._options.largest * MEGABYTE, needs_rebuild)
         bound = None
         if scale and scene.fault.pause and not (earlier or operator):
             bound = scene.fault.pause + scale.queueing_seconds + MARGIN_SECONDS
@@ -164,6 +163,9 @@ class Rounds:
                     operator.finish()
             if isinstance(operator, Restore):
                 self._unwatched.append(Span(began, time.monotonic()))
+            if scene.fault.remedy:
+                with self._reporting():
+                    self._cluster.insist(*scene.fault.remedy)
             self._recover(until_recovered.close)
         if bound and self._strikes:
             self._report(*judge_pauses(self._writes(self._strikes[0].began), scene.healthy, bound, self._watch.stalls))
