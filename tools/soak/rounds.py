@@ -12,7 +12,7 @@ from random import Random
 
 from audit import Audit
 from bulk import Bulk
-from commands import COMMANDS, Command, Restore, RotateKey
+from commands import COMMANDS, Backup, Command, Restore, RotateKey
 from faults import FAULTS, MAINTENANCE, Scene, overlaps
 from harness.network import RoutedCluster
 from harness.nodes import NODES, Failure
@@ -122,6 +122,11 @@ class Rounds:
         self._overlapping += 2
         return self._random.choice([pair for pair in pairs if (pair[0] in MAINTENANCE) == wants_maintenance] or pairs)
 
+    def _draw_scale(self, scene: Scene, operator: Command | None) -> Scale:
+        copies_all = scene.fault.destroys or scene.fault.remedy or isinstance(operator, Backup)
+        copied = sum(space["bytes"] for space in self._cluster.spaces().values()) if copies_all else 0
+        return draw_scale(scene.random, self._options.largest * MEGABYTE, copied)
+
     def _round(self) -> None:
         earlier, fault = self._draw_overlap() or (None, self.faults.draw(self._random))
         self._drawn += 2 if earlier else 1
@@ -137,8 +142,7 @@ class Rounds:
         began = time.monotonic()
         led: list[str] = []
         commanded: list[str] = []
-        needs_rebuild = scene.fault.destroys or bool(scene.fault.remedy)
-        scale = None if self._options.plain else draw_scale(random, self._options.largest * MEGABYTE, needs_rebuild)
+        scale = None if self._options.plain else self._draw_scale(scene, operator)
         bound = None
         if scale and scene.fault.pause and not (earlier or operator):
             bound = scene.fault.pause + scale.queueing_seconds + MARGIN_SECONDS

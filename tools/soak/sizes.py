@@ -41,13 +41,14 @@ class Scale:
         return ahead / min(PROMISED_RATE, self.megabits * 125_000 / 2)
 
 
-def draw_scale(random: Random, largest: int, needs_rebuild: bool) -> Scale:
-    """A rebuild copies all that earlier rounds have left, so its link has at least 20 Mbit/s."""
+def draw_scale(random: Random, largest: int, copied_bytes: int = 0) -> Scale:
+    """`copied_bytes` is what earlier rounds have left, if a rebuild or a backup is to carry it through the link."""
 
     def draw(least: int, most: int) -> int:
         return round(magnitude(random, least, most))
 
-    megabits = draw(20 if needs_rebuild else 2, 1000)
+    narrowest = max(20, math.ceil(copied_bytes / (125_000 * LINK_SECONDS))) if copied_bytes else 2
+    megabits = draw(min(narrowest, 1000), 1000)
     most = min(largest, megabits * 125_000 * LINK_SECONDS)
     return Scale(
         megabits,
