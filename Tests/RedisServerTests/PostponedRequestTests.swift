@@ -101,6 +101,27 @@ import Testing
         #expect(replies.last!.starts(with: (before.isEmpty ? "-LOADING NOQUORUM" : "-NOQUORUM").utf8))
     }
 
+    /// Clients that pipeline `WATCH` read its error only after they have sent `EXEC`.
+    @Test(arguments: [
+        (["a"], [], false), (["a"], ["WATCH b"], false), (["a", "b"], ["WATCH b"], false),
+        (["a", "a"], ["WATCH a"], true), (["a", "b"], ["UNWATCH"], true),
+    ])
+    func aFailedWatchAbortsTheTransaction(failing: [String], then: [String], commits: Bool) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let socket = try server.connect()
+        func transact(after before: [String]) throws -> String {
+            let requests = before + ["MULTI", "INCR n", "EXEC"]
+            let replies = try socket.replies(to: requests.flatMap { Array(($0 + "\r\n").utf8) }, count: requests.count)
+            return String(decoding: replies.last!, as: UTF8.self)
+        }
+        try server.inspect { _, backend in backend.failingCommand = .watch }
+        for key in failing { #expect(try socket.ask("WATCH", key).hasPrefix("-NOQUORUM")) }
+        try server.inspect { _, backend in backend.failingCommand = nil }
+        #expect(try transact(after: then).hasPrefix(commits ? "*1\r\n:1" : "-EXECABORT"))
+        #expect(try transact(after: []) == "*1\r\n:\(commits ? 2 : 1)\r\n")
+    }
+
     /// Its log is full for a moment, or the others have asked for as much as it takes.
     @Test(arguments: [nil, Refusal.busy, .logFull])
     func aPipelineWaitsBehindAQueuedRequest(refusal: Refusal?) throws {

@@ -43,6 +43,7 @@ final class ClientState {
     /// Watched keys, each with the index from which it counts as unchanged.
     private(set) var watched: [WatchedKey: WatchMark] = [:]
     private(set) var watchedBytes = 0
+    var watchRequests = WatchRequests()
 
     /// A key that is watched already keeps its mark.
     func watch(_ key: [UInt8], from mark: WatchMark) {
@@ -55,6 +56,7 @@ final class ClientState {
     func unwatch() {
         self.watched.removeAll()
         self.watchedBytes = 0
+        self.watchRequests = WatchRequests()
     }
 
     func endCommand() {

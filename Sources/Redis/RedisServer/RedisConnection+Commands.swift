@@ -302,6 +302,7 @@ extension RedisConnection {
             self.state.unwatch()
             return self.answer { $0.error("EXECABORT Transaction discarded because of previous errors.") }
         }
+        guard !self.state.watchRequests.hasFailure else { return self.abort("an earlier WATCH has failed") }
         self.execute(transaction)
     }
 

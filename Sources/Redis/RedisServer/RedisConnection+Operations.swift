@@ -171,9 +171,10 @@ extension RedisConnection {
 
     func watch(_ keys: [[UInt8]], _ spec: CommandSpec, _ arguments: RedisArguments) {
         guard keys.reduce(self.state.watchedBytes, { $0 + $1.count + 16 }) <= Self.maxWatchedBytes else {
+            self.state.watchRequests.refuse()
             return self.answer { $0.error("ERR too many keys are watched") }
         }
-        self.watching = keys
+        self.state.watchRequests.begin(keys)
         self.submit(spec, arguments, purpose: .watch)
     }
 

@@ -82,14 +82,12 @@ extension RedisConnection {
     private var failsAsAWhole: Bool { self.shards == nil || self.server.outage.affects(self.space) }
 
     func watched(_ reply: UnsafeRawBufferPointer, version: Int, isSilent: Bool) {
-        let keys = self.watching
-        self.watching = []
         guard let state = WatchReply(reply) else {
             if !isSilent { ReplyConversion.append(reply, version: version, to: &self.replies.output) }
             return
         }
         let marksAbsence = self.server.backend?.supportsEviction ?? false
-        for (at, key) in keys.enumerated() {
+        for (at, key) in self.state.watchRequests.succeed().enumerated() {
             let mark = WatchMark(
                 database: self.state.database, index: state.index, wasAbsent: marksAbsence && state.wasAbsent(at))
             self.state.watch(key, from: mark)

@@ -96,7 +96,6 @@ final class RedisConnection: ChannelInboundHandler {
     var subscriptions: Set<Subscription> = []
     /// Those that hold, as Redis counts them: shard channels, and all others.
     var listening = (shard: 0, other: 0)
-    var watching: [[UInt8]] = []
     var mixed: [ClientState.Queued] = []
     /// The script whose trial is under way, in canonical form.
     var onTrial: [UInt8] = []
