@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -48,6 +49,40 @@ import Testing
         #expect(cluster.run(.seconds(4)) { core.isStopped })
         #expect(cluster.replies[1] == ["+OK\r\n"])
         #expect(core.tails.untoldTails == 0)
+    }
+
+    /// 1. The primary and one backup are cut off. The backup acknowledges a write.
+    /// 2. Both return. The backup is up, but gets nothing of the space's log, so it does not learn that its write is lost.
+    /// 3. However long that lasts, the former primary must not call the loss counted.
+    @Test func aLossIsNotExactWhileANodeWithAPartInItLags() throws {
+        let cluster = CoreCluster(5)
+        cluster.strategy = .primaryBackup
+        cluster.start(1, 2, 3, 4, 5)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4, 5) && cluster.leaders().count == 1 })
+        cluster.run(.seconds(1))
+        let primary = cluster.leaders()[0]
+        let origin: UInt32 = primary == 5 ? 4 : 5
+        let others = Set(1...5).subtracting([primary, origin])
+        func withholdLog(from nodes: Set<UInt32>) {
+            cluster.onTheWay = { _, message in
+                guard case .replica(let said) = message, said.group == .default else { return message }
+                return nodes.contains(said.to.node.rawValue) ? nil : message
+            }
+        }
+        func loss() -> WriteLoss? { cluster.cores[primary]!.ledger.failovers(of: .default).last?.loss }
+
+        withholdLog(from: others)
+        cluster.submit(origin, set: "k", "v", client: 1)
+        try #require(cluster.run(.seconds(1)) { cluster.replies[1] == ["+OK\r\n"] })
+        cluster.reach = [[primary, origin], others]
+        withholdLog(from: [origin])
+        cluster.run(.seconds(3))
+        cluster.reach = [Set(1...5)]
+        cluster.idle(.seconds(20))
+        #expect(try #require(loss()).count == nil)
+
+        withholdLog(from: [])
+        #expect(cluster.run(.seconds(10)) { loss() == .exactly(1) })
     }
 
     /// 1. Two snapshots of the primary wait for the others' word. It applies a write that nobody else gets, and is cut off.

@@ -12,7 +12,7 @@ package enum CoverageMark: UInt8, CaseIterable, Sendable {
     case entryAheadOfCatalog, readAsksForTimeAgain, waitForAdmission, readsOvertakenBySnapshot
 
     // Losses and the ledger.
-    case tailCutOff, tailDamaged, writesLost, streamEndsUnderConsensus, lossSettledInSilence, frozenBeforeLedger
+    case tailCutOff, tailDamaged, writesLost, streamEndsUnderConsensus, frozenBeforeLedger
 }
 
 package struct CoverageMarks: Sendable {

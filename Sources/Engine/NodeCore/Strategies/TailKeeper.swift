@@ -38,14 +38,10 @@ struct TailFetch {
 
 /// Keeps the writes that a change of primary cut off, and tells the catalog about them.
 package final class TailKeeper: CorePart {
-    private static let patienceForEnds = Nanoseconds.seconds(5)
-
     private let book: IncidentBook
     private let disks: DiskWatch
     private let desk: ClientDesk
     private(set) var reports: TailReports
-    /// For each group that waits to be settled: since when all nodes that have yet to report could have done so.
-    private var audibleSince: [GroupID: Instant] = [:]
 
     init(_ table: GroupTable, book: IncidentBook, disks: DiskWatch, desk: ClientDesk) {
         (self.book, self.disks, self.desk) = (book, disks, desk)
@@ -65,8 +61,7 @@ package final class TailKeeper: CorePart {
         let ledger = self.catalog.tails
         let me = self.configuration.me
         let isRecent = self.table.hasAgreed(on: .recovery)
-        var words: [TailLedger.Word] =
-            isRecent ? self.reports.ends.map { .streamEnded($0) } + self.changesOfFiles() : []
+        var words = isRecent ? self.changesOfFiles() : []
         for tail in self.reports.kept {
             guard !tail.isEmpty else {
                 self.forgetTail(tail.name)
@@ -92,14 +87,20 @@ package final class TailKeeper: CorePart {
             // That term came to nothing, and with it what its log lacked.
             return (beginnings.last?.term ?? 0) > lost.term
         }
-        for lost in self.reports.lost
-        where self.catalog.records[lost.group]!.history.beginnings.contains(where: { $0.term == lost.term }) {
-            words.append(.lost(lost.group, lost.term, me.node, writes: lost.writes))
+        var uncounted: Set<GroupID> = []
+        for lost in self.reports.lost {
+            if self.catalog.records[lost.group]!.history.beginnings.contains(where: { $0.term == lost.term }) {
+                words.append(.lost(lost.group, lost.term, me.node, writes: lost.writes))
+            } else {
+                uncounted.insert(lost.group)
+            }
         }
+        // A stream's end lets the former primary settle, so it never goes ahead of the count.
+        if isRecent { words += self.reports.ends.filter { !uncounted.contains($0.group) }.map { .streamEnded($0) } }
         if words.isEmpty {
             for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
                 guard let group = self.table.wake(id), !group.replica.isParting, group.replica.leader != nil,
-                    group.replica.isOfLeader(through: group.replica.lastIndex), self.hasCounted(id)
+                    group.replica.isOfLeader(through: group.replica.lastIndex), self.hasCounted(id, by: record)
                 else { continue }
                 words.append(.settled(id, me))
             }
@@ -111,22 +112,16 @@ package final class TailKeeper: CorePart {
     }
 
     /// The ledger calls a loss exact once its former primary has settled, so every node whose clients had a part in it must
-    /// have been heard before. One that has answered none of its writes, and has given up the rest, says nothing.
-    private func hasCounted(_ group: GroupID) -> Bool {
+    /// have been heard before. Silence proves nothing: a node learns of its lost writes only when it has caught up.
+    private func hasCounted(_ group: GroupID, by record: GroupRecord) -> Bool {
         guard self.catalog.takesFacts else { return true }
-        func isCounted(_ isSilent: (NodeID, Run) -> Bool) -> Bool {
-            self.reports.kept.allSatisfy { $0.group != group || $0.isCounted(by: self.catalog.tails, isSilent) }
+        let earliest = record.silent.map(\.term).min() ?? 0
+        let unsettled = self.reports.kept.filter {
+            $0.group == group
+                && record.history.successor(lacking: $0.first.index, of: $0.first.term)?.term ?? earliest >= earliest
         }
-        let isAudible = isCounted { self.hasEnded($0, $1) || self.roster.isUp($0) }
-        let since = isAudible ? self.audibleSince[group] ?? self.now : nil
-        // A node learns what became of its own clients' writes only when it applies an entry of the new term.
-        let hasCaughtUp = self.table.groups[group].map { $0.appliedPosition.term == $0.replica.term } ?? true
-        let isDone =
-            self.differencesFromLedger.isEmpty
-            && (isCounted(self.hasEnded) || hasCaughtUp && self.roster.hasLasted(since, Self.patienceForEnds))
-        self.effects.marks.reach(.lossSettledInSilence, if: isDone && !isCounted(self.hasEnded))
-        self.audibleSince[group] = isDone ? nil : since
-        return isDone
+        return self.differencesFromLedger.isEmpty
+            && unsettled.allSatisfy { $0.isCounted(by: self.catalog.tails, self.hasEnded) }
     }
 
     /// Whether the catalog can still be told where this run's answers ended. A stop waits for that, because otherwise a write
@@ -265,7 +260,12 @@ package final class TailKeeper: CorePart {
             self.effects.events.append(.writesLost(group.id, count: Int(lost)))
             self.reports.lost.append((group.id, term, lost))
         }
-        if lost > 0 || group.origin.hasSent { self.noteEnd(of: group, isCounted: true) }
+        if lost > 0 || group.origin.hasSent {
+            self.noteEnd(of: group, isCounted: true)
+        } else if answered > 0 {
+            // A tail may hold second copies of commands that the log has. The former primary waits to hear that none is lost.
+            self.queueEnd(of: group, answered: 0, isCounted: true)
+        }
         group.origin.beginAnew(as: group.origin.run + 1, now: self.now)
         if applied == nil { group.origin.state = .closed }
         self.effects.wantsTurn = true
@@ -278,16 +278,20 @@ package final class TailKeeper: CorePart {
     /// 2. Its node dies before it has told the catalog.
     /// 3. The old primary returns. The insert looks lost, and a replay makes the row a second time.
     private func noteEnd(of group: Entrance, isCounted: Bool) {
-        self.reports.ends.append(
-            TailLedger.StreamEnd(
-                group: group.id, node: self.configuration.me.node, stream: group.origin.run,
-                answered: group.origin.firstUnapplied - 1, isCounted: isCounted))
-        if self.reports.ends.count > TailLedger.maxStreamEnds { self.reports.ends.removeFirst() }
+        self.queueEnd(of: group, answered: group.origin.firstUnapplied - 1, isCounted: isCounted)
         guard self.table.hasAgreed(on: .recovery), self.catalog.spaces[group.id]?.rules.hasLocalSessions == true else {
             return
         }
         group.awaitsStreamEnd = true
         self.reports.isUrgent = true
+    }
+
+    private func queueEnd(of group: Entrance, answered: UInt64, isCounted: Bool) {
+        self.reports.ends.append(
+            TailLedger.StreamEnd(
+                group: group.id, node: self.configuration.me.node, stream: group.origin.run, answered: answered,
+                isCounted: isCounted))
+        if self.reports.ends.count > TailLedger.maxStreamEnds { self.reports.ends.removeFirst() }
     }
 
     /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of
