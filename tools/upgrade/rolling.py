@@ -53,11 +53,14 @@ def binary_of(release: str) -> Path:
     words = ["git", "rev-parse", "--verify", "--short=12", "--end-of-options", f"{release}^{{commit}}"]
     commit = subprocess.check_output(words, cwd=ROOT, text=True).strip()
     folder = ROOT / ".build/releases" / commit
+    binary = folder.with_name(f"kintsugi-{commit}")
+    if binary.exists():
+        return binary
     folder.mkdir(parents=True, exist_ok=True)
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     subprocess.run(["tar", "-x"], input=archive, cwd=folder, check=True)
-    subprocess.run(["swift", "build", "--product", "kintsugi"], cwd=folder, check=True)
-    return folder / ".build/debug/kintsugi"
+    subprocess.run(["swift", "build", "-debug-info-format", "none", "--product", "kintsugi"], cwd=folder, check=True)
+    return (folder / ".build/debug/kintsugi").rename(binary)
 
 
 def upgrade(cluster: Cluster, new: Path) -> None:
