@@ -21,7 +21,12 @@ def deafen(session):
     """Its socket drops all packets from now on, as if its machine were gone."""
     program = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RETURN, 0, 0, 0))
     with socket.socket(fileno=os.dup(session.fileno())) as raw:
-        raw.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+        try:
+            raw.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(program)))
+        except PermissionError:
+            if os.geteuid() == 0:
+                raise
+            pytest.skip("this kernel lets only root filter a TCP socket")
 
 
 @pytest.mark.parametrize("seconds", [3, pytest.param(15, marks=pytest.mark.long)])
