@@ -125,7 +125,8 @@ class Rounds:
     def _draw_scale(self, scene: Scene, operator: Command | None) -> Scale:
         copies_all = scene.fault.destroys or scene.fault.remedy or isinstance(operator, Backup)
         copied = sum(space["bytes"] for space in self._cluster.spaces().values()) if copies_all else 0
-        return draw_scale(scene.random, self._options.largest * MEGABYTE, copied)
+        scale = draw_scale(scene.random, self._options.largest * MEGABYTE, copied)
+        return replace(scale, value_bytes=min(scale.value_bytes, self._options.largest_value))
 
     def _round(self) -> None:
         earlier, fault = self._draw_overlap() or (None, self.faults.draw(self._random))

@@ -18,6 +18,7 @@ from harness.nodes import NODES
 from harness.spaces import STRATEGIES
 from judge import VERDICTS
 from rounds import Rounds
+from sizes import LARGEST_CACHE_WRITE
 from stores import KINDS, SPACES, strategy_of
 from watch import PAUSE_SECONDS, Watch
 from writers import Writer
@@ -60,6 +61,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--load", type=float, default=1, help="multiplies the clients' rates")
     add("--patience", type=float, default=300, help="seconds within which the cluster has to recover")
     add("--largest", type=int, default=128, help="MiB of a transaction, an object, or all further caches")
+    add("--largest-value", type=int, default=LARGEST_CACHE_WRITE, help="bytes of a value in a cache")
     add("--plain", action="store_true", help="small writes, few spaces and fast links only; pauses are not judged")
     add("--plant", choices=VERDICTS, help="have `status` always say this, to see the soak fail")
     options = parser.parse_args()
@@ -83,6 +85,8 @@ def main() -> int:
     with RoutedCluster(options.kintsugi, folder, DISK_MEGABYTES) as cluster:
         # A full disk refuses nothing until the segment in use is full too.
         cluster.flags = ["--journal-segment-bytes", "1mb"]
+        # So that even a short absence can end with a catch-up by snapshots.
+        cluster.flags += ["--checkpoint-seconds", "10"]
         cluster.start(*NODES)
         writers = start_writers(cluster, options.strategy, options.kinds, options.load)
         with Watch(cluster, options.plant, options.poll) as watch:
