@@ -55,34 +55,24 @@ import Testing
     /// 2. Both return. The backup is up, but gets nothing of the space's log, so it does not learn that its write is lost.
     /// 3. However long that lasts, the former primary must not call the loss counted.
     @Test func aLossIsNotExactWhileANodeWithAPartInItLags() throws {
-        let cluster = CoreCluster(5)
-        cluster.strategy = .primaryBackup
-        cluster.start(1, 2, 3, 4, 5)
-        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4, 5) && cluster.leaders().count == 1 })
-        cluster.run(.seconds(1))
-        let primary = cluster.leaders()[0]
-        let origin: UInt32 = primary == 5 ? 4 : 5
-        let others = Set(1...5).subtracting([primary, origin])
-        func withholdLog(from nodes: Set<UInt32>) {
-            cluster.onTheWay = { _, message in
-                guard case .replica(let said) = message, said.group == .default else { return message }
-                return nodes.contains(said.to.node.rawValue) ? nil : message
-            }
-        }
-        func loss() -> WriteLoss? { cluster.cores[primary]!.ledger.failovers(of: .default).last?.loss }
+        let scene = try LostWrite()
+        scene.cluster.reach = [[scene.primary, scene.origin], scene.others]
+        scene.withholdLog(of: .default, from: [scene.origin])
+        scene.cluster.run(.seconds(3))
+        scene.cluster.reach = [Set(1...5)]
+        scene.expectTheCountToAwaitTheOrigin()
+    }
 
-        withholdLog(from: others)
-        cluster.submit(origin, set: "k", "v", client: 1)
-        try #require(cluster.run(.seconds(1)) { cluster.replies[1] == ["+OK\r\n"] })
-        cluster.reach = [[primary, origin], others]
-        withholdLog(from: [origin])
-        cluster.run(.seconds(3))
-        cluster.reach = [Set(1...5)]
-        cluster.idle(.seconds(20))
-        #expect(try #require(loss()).count == nil)
-
-        withholdLog(from: [])
-        #expect(cluster.run(.seconds(10)) { loss() == .exactly(1) })
+    /// 1. A backup acknowledges a write that the next primary lacks.
+    /// 2. It learns of the loss from the space's log, but its copy of the catalog lags, so it cannot report the count yet.
+    /// 3. If it reported the end of its stream now, the former primary would settle without that count.
+    @Test func theEndOfAStreamDoesNotOvertakeItsCount() throws {
+        let scene = try LostWrite()
+        scene.withholdLog(of: .system, from: [scene.origin])
+        scene.cluster.stop(scene.primary)
+        scene.cluster.run(.seconds(3))
+        scene.cluster.start(scene.primary)
+        scene.expectTheCountToAwaitTheOrigin()
     }
 
     /// 1. Two snapshots of the primary wait for the others' word. It applies a write that nobody else gets, and is cut off.
@@ -160,5 +150,42 @@ import Testing
 
     @Test(arguments: 0..<4) func allFaults(chunk: Int) throws {
         _ = try self.run(Sweep(chunk: chunk, of: 20), FaultModel())
+    }
+}
+
+/// Of five nodes, only the primary and the backup that has acknowledged it have a write.
+private struct LostWrite {
+    let cluster: CoreCluster
+    let primary: UInt32
+    let origin: UInt32
+
+    var others: Set<UInt32> { Set(1...5).subtracting([self.primary, self.origin]) }
+    private var loss: WriteLoss? { self.cluster.cores[self.primary]!.ledger.failovers(of: .default).last?.loss }
+
+    init() throws {
+        let cluster = CoreCluster(5)
+        cluster.strategy = .primaryBackup
+        cluster.start(1, 2, 3, 4, 5)
+        try #require(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4, 5) && cluster.leaders().count == 1 })
+        cluster.run(.seconds(1))
+        (self.cluster, self.primary) = (cluster, cluster.leaders()[0])
+        self.origin = self.primary == 5 ? 4 : 5
+        self.withholdLog(of: .default, from: self.others)
+        cluster.submit(self.origin, set: "k", "v", client: 1)
+        try #require(cluster.run(.seconds(1)) { cluster.replies[1] == ["+OK\r\n"] })
+    }
+
+    func withholdLog(of group: GroupID, from nodes: Set<UInt32>) {
+        self.cluster.onTheWay = { _, message in
+            guard case .replica(let said) = message, said.group == group else { return message }
+            return nodes.contains(said.to.node.rawValue) ? nil : message
+        }
+    }
+
+    func expectTheCountToAwaitTheOrigin() {
+        self.cluster.idle(.seconds(20))
+        #expect(self.loss != nil && self.loss?.count == nil)
+        self.cluster.onTheWay = { $1 }
+        #expect(self.cluster.run(.seconds(10)) { self.loss == .exactly(1) })
     }
 }
