@@ -29,9 +29,12 @@ struct RestoreRaceTests {
         } catch { return false }
     }
 
-    private func atEachRequest(isLive: Bool = true, _ body: (ScriptedCluster, Int) -> Void) throws {
+    private func atEachRequest(isLive: Bool = true, version: UInt16? = nil, _ body: (ScriptedCluster, Int) -> Void)
+        throws
+    {
         func make() throws -> ScriptedCluster {
             let cluster = try ScriptedCluster()
+            if let version { cluster.version = version }
             if isLive { cluster.add("shop", maxDisk: self.live) }
             return cluster
         }
@@ -63,6 +66,28 @@ struct RestoreRaceTests {
             #expect(cluster.spaces.map(\.max_disk) == [self.rival], "request \(step)")
         }
         #expect(outcomes == [self.live, self.saved] && leftovers > 0)
+    }
+
+    /// Nodes that cannot swap have to drop the live space first, but only after a trial has shown that they take its successor.
+    @Test func aReplacementInPlaceSparesTheSpaceIfItsTrialFails() throws {
+        let cluster = try ScriptedCluster()
+        cluster.add("shop", maxDisk: self.live)
+        (cluster.version, cluster.refusesCreations) = (7, true)
+        #expect(!self.restore(self.saved, into: cluster))
+        #expect(cluster.spaces.map(\.max_disk) == [self.live])
+    }
+
+    @Test func anInterruptedReplacementInPlaceClaimsNoSuccessAndCanBeRepeated() throws {
+        var outcomes: Set<Int?> = []
+        try self.atEachRequest(version: 7) { cluster, step in
+            cluster.fate = { $0 < step ? .answered : $0 == step ? .replyLost : .requestLost }
+            if self.restore(self.saved, into: cluster) { #expect(cluster["shop"]?.max_disk == self.saved) }
+            outcomes.insert(cluster["shop"]?.max_disk)
+            cluster.fate = { _ in .answered }
+            #expect(
+                self.restore(self.rival, into: cluster) && cluster["shop"]?.max_disk == self.rival, "request \(step)")
+        }
+        #expect(outcomes == [self.live, nil, self.saved])
     }
 
     @Test func ofTwoRestoresOneWinsWhole() throws {

@@ -21,6 +21,8 @@ final class ScriptedCluster: JobHost, @unchecked Sendable {
     }
     var threads: [(name: String, body: () -> Void)] = []
     var spaces: [SpaceInfo] = []
+    var version = Feature.histories.version
+    var refusesCreations = false
     var status = BackupStatus()
     let monitor = NodeMonitor()
     let target: BackupTarget
@@ -98,7 +100,7 @@ final class ScriptedCluster: JobHost, @unchecked Sendable {
         switch request {
         case .status: return AdminJSON.encode(self.report(of: node).status)
         case .report: return AdminJSON.encode(self.report(of: node))
-        case .node(.list): return AdminJSON.encode(NodeList(nodes: [], version: Int(Feature.histories.version)))
+        case .node(.list): return AdminJSON.encode(NodeList(nodes: [], version: Int(self.version)))
         case .files(.environment):
             return AdminJSON.encode(FilesEnvironment(endpoint: "", access_key: "", secret_key: "", region: ""))
         case .space(let request): return AdminJSON.encode(SpaceList(spaces: try self.answer(request)))
@@ -122,7 +124,7 @@ final class ScriptedCluster: JobHost, @unchecked Sendable {
         }
         switch request {
         case .list, .find: break
-        case .create(let name, _, let settings) where self[name] == nil:
+        case .create(let name, _, let settings) where self[name] == nil && !self.refusesCreations:
             self.add(name, replacing: settings.replaces)
             return self.spaces.suffix(1)
         case .alter(let name, let settings): self.spaces[try position(of: name)].max_disk = settings.maxDisk

@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import threading
+import time
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs
@@ -50,15 +51,26 @@ class Handler(BaseHTTPRequestHandler):
             objects.pop(key, None)
             return 204, b"", {}
         if query:
-            prefix = parse_qs(query)["prefix"][0]
-            listed = sorted(item for item in objects.copy().items() if item[0].startswith(prefix))
-            items = "".join(f"<Contents><Key>{name}</Key><Size>{len(body)}</Size></Contents>" for name, body in listed)
-            return 200, f"<ListBucketResult><IsTruncated>false</IsTruncated>{items}</ListBucketResult>".encode(), {}
+            return 200, self.listing(parse_qs(query)).encode(), {}
         if key not in objects:
             return error(404, "NoSuchKey")
         first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
         part = objects[key][first : last + 1]
         return 206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(objects[key])}"}
+
+    def listing(self, query):
+        after = query.get("continuation-token", [""])[0].removeprefix("+&=")
+        objects = self.server.objects.copy()
+        names = sorted(name for name in objects if name.startswith(query["prefix"][0]) and name > after)
+        page = names[: self.server.page_size]
+        items = "".join(f"<Contents><Key>{name}</Key><Size>{len(objects[name])}</Size></Contents>" for name in page)
+        if page != names:
+            # With characters that XML and URLs escape.
+            items += f"<NextContinuationToken>+&amp;={page[-1]}</NextContinuationToken>"
+        return f"<ListBucketResult><IsTruncated>{str(page != names).lower()}</IsTruncated>{items}</ListBucketResult>"
+
+    def date_time_string(self, timestamp=None):
+        return super().date_time_string(time.time() + self.server.skew)
 
 
 @contextmanager
@@ -66,6 +78,9 @@ def scripted_s3(monkeypatch):
     """Its `script` gets each request, and returns a response, or None for the usual one."""
     with ThreadingHTTPServer((HOST, 0), Handler) as server:
         server.objects = {}
+        server.page_size = 1000
+        # Seconds by which its clock is ahead.
+        server.skew = 0
         server.socket.listen(64)
         server.script = lambda _: None
         # It sends `100 Continue` unasked, and ends each body by closing the connection.

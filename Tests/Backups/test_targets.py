@@ -7,6 +7,7 @@ import signal
 import subprocess
 import threading
 import time
+from datetime import datetime
 
 import every_kind
 import pytest
@@ -107,6 +108,59 @@ def test_an_odd_answer_for_the_marker_stops_nothing(kintsugi, s3, key, answer):
     kintsugi("backup", "schedule", VAULT, *key, "--continuous", *SMALL)
     archived(kintsugi, "default")
     assert not kintsugi.status().get("fenced")
+
+
+def test_a_listing_is_read_to_its_last_page(kintsugi, s3):
+    s3.page_size = 1
+    made = [kintsugi("backup", "create", VAULT, *SMALL)["id"] for _ in range(3)]
+    assert finished(VAULT) == made
+    assert kintsugi("backup", "prune", VAULT, "--manual", "--keep", 1)["removed"] == made[:2]
+    assert [backup["id"] for backup in kintsugi("backup", "verify", VAULT)["backups"]] == made[2:]
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong"),
+    [
+        (b"</ListBucketResult>", b""),
+        (b"<Size>", b"<Size>about "),
+        (b"false", b"true"),
+        (b"<IsTruncated>false", b"<NextContinuationToken>!</NextContinuationToken><IsTruncated>true"),
+    ],
+    ids=["cut off", "no size", "no token", "one token for ever"],
+)
+def test_nothing_is_pruned_by_a_listing_that_is_not_understood(kintsugi, s3, right, wrong):
+    for _ in range(2):
+        kintsugi("backup", "create", VAULT, *SMALL, "--full")
+    stored = dict(s3.objects)
+    s3.script = lambda request: (200, request.carry_out()[1].replace(right, wrong), {}) if "?" in request.path else None
+    assert "a listing that is not S3's" in kintsugi.refusal("backup", "prune", VAULT, "--manual", "--keep", 1)
+    assert s3.objects == stored
+
+
+def test_a_server_that_ignores_ranges_restores(kintsugi, s3):
+    kintsugi("backup", "create", VAULT)
+
+    def script(request):
+        whole = s3.objects.get(request.path.removeprefix("/vault/"))
+        return (200, whole, {}) if whole and request.headers["Range"] else None
+
+    s3.script = script
+    kintsugi("backup", "verify", VAULT)
+    kintsugi("backup", "restore", VAULT, "--space", "carts", "--replace")
+    every_kind.check(kintsugi)
+
+
+def test_requests_are_signed_by_the_servers_clock_once_it_complains(kintsugi, s3):
+    def script(request):
+        signed = datetime.fromisoformat(request.headers["x-amz-date"]).timestamp()
+        return error(403, "RequestTimeTooSkewed") if abs(time.time() + 7200 - signed) > 900 else None
+
+    s3.script = script
+    # Its own Date says that the clocks agree, so another attempt would change nothing.
+    assert "RequestTimeTooSkewed" in kintsugi.refusal("backup", "create", VAULT, *SMALL)
+    s3.skew = 7200
+    made = kintsugi("backup", "create", VAULT, *SMALL)
+    assert finished(VAULT) == [made["id"]]
 
 
 def test_the_right_region_is_named(kintsugi, s3):
