@@ -39,12 +39,16 @@ class Writer(threading.Thread):
             raise Failure(f"a client of {self.space.name} saw an error") from self.error
         return self.acknowledged
 
+    def await_writes(self, count: int) -> None:
+        eventually(f"write {count} to {self.space.name}", lambda: self.progress() >= count)
+
 
 def write_through(nodes: list[int], writers: list[Writer]) -> None:
     for writer in writers:
         writer.nodes = nodes
     goals = {writer: writer.progress() + WRITES_PER_PHASE for writer in writers}
-    eventually("writes", lambda: all(writer.progress() >= goal for writer, goal in goals.items()))
+    for writer, goal in goals.items():
+        writer.await_writes(goal)
 
 
 def binary_of(release: str) -> Path:
