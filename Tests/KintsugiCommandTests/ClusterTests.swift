@@ -108,7 +108,8 @@ struct ClusterTests {
         #expect(abs((rate["1s"] as? Double ?? 0) - 0.667) < 0.01)
         #expect(rate["close"] as? Double == 1)
         let delay = try #require(incident["delay_ms"] as? [String: Double])
-        #expect(delay.keys.allSatisfy { $0 == "\(survivor)" }, "no other node had a client")
+        // `cluster restart` reads a key through the restarted node, to see that it serves.
+        #expect(Set(delay.keys).isSubset(of: ["\(survivor)", "\(to)"]), "the third node had no client")
     }
 
     static func closedIncident(of node: Int, in cluster: TestCluster) throws -> [String: Any] {
