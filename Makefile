@@ -13,9 +13,16 @@ SWIFT_FILES := Package.swift Sources Tests
 SWIFT_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 4) --static-swift-stdlib -Xswiftc -enforce-exclusivity=unchecked
 
 # `make test` has one configuration for the program, the simulator and the tests: optimized, with every check on.
-TESTED := .build/tested/release
-TESTED_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 2) --scratch-path .build/tested \
+TESTED := .build/$(if $(COVERAGE),covered,tested)/release
+TESTED_BUILD := swift build -c release --jobs $(shell expr $$(nproc) + 2) --scratch-path $(TESTED:/release=) \
 	-debug-info-format none -Xswiftc -enable-testing
+
+# The counters live in mapped files (%c), so that killed nodes count too. Each program's processes share a few (%9m).
+PROFILES := .build/profiles
+ifdef COVERAGE
+TESTED_BUILD += $(addprefix -Xswiftc ,-profile-generate -profile-coverage-mapping -Xllvm -runtime-counter-relocation)
+export LLVM_PROFILE_FILE := $(abspath $(PROFILES))/%9m%c.profraw
+endif
 
 # After an edit, a debug build is quicker. Backtraces name functions even without debug information.
 DEBUG_FLAGS ?= -debug-info-format none -Xswiftc -index-ignore-system-modules
@@ -41,7 +48,7 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
-.PHONY: debug-build test-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
+.PHONY: coverage debug-build test-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
@@ -60,7 +67,8 @@ help:
 	@echo "  processes       all but the simulator's tests"
 	@echo "  console         the console, probes and metrics, in Chromium and with promtool, HAProxy and schemathesis"
 	@echo
-	@echo "Parts of make long (NEWER_POSTGRES=DIR, the programs of a newer PostgreSQL, adds the tests of space upgrade)"
+	@echo "Parts of make long"
+	@echo "  newer-postgres  space upgrade and failover slots, with PostgreSQL 18 from conda-forge or in NEWER_POSTGRES=DIR"
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "  seeds           simulate 3,000 fresh seeds with drawn options (SEED, COUNT)"
@@ -91,6 +99,7 @@ help:
 	@echo "  bench           compare throughput and latency with Redis"
 	@echo "  peers           compare with PostgreSQL, Valkey (VALKEY=PATH) and a minimal log, and count instructions (ONLY=ROW)"
 	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
+	@echo "  coverage        report the lines that runs with COVERAGE=1 have reached (ONLY=path lists the others)"
 	@echo "  lint, format    check the code's style and the manual's links; format the Swift code"
 
 build:
@@ -257,22 +266,37 @@ stage-test-build: stage-build
 stage-simulation: stage-test-build
 	@$(STAGES) $(LOGS) run --idle simulation $(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)'
 
-LONG_STAGES := slow-pytest simulation seeds differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses \
+SLOW_STAGES := slow-backups slow-postgres slow-scripts
+LONG_STAGES := $(SLOW_STAGES) newer-postgres simulation seeds differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses \
 	eviction zones $(foreach soak,soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
 	@$(STAGES) $(LOGS) run $* $(SUBMAKE) $*
 
-.PHONY: slow-pytest
-slow-pytest: setup $(NEEDS_DEBUG) $(PYTHON)
+FAST_PYTEST := KINTSUGI='$(abspath $(FAST_PROGRAM))' BASE_PORT=$(BASE_PORT) $(PYTEST) --durations 0
+.PHONY: $(SLOW_STAGES) newer-postgres
+slow-backups: PATHS = Tests/Backups
+slow-postgres: PATHS = Tests/Postgres
+slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres
+$(SLOW_STAGES): setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh frameworks
-	$(WITH_PROGRAM) $(PYTEST) --durations 0 -m long Tests
+	$(FAST_PYTEST) -m long $(PATHS)
+
+# Debian's PostgreSQL has no failover slots, and nothing to upgrade to. PostgreSQL's user has to reach the programs.
+NEWER := $(or $(NEWER_POSTGRES),$(abspath .build/postgres/bin))
+newer-postgres: setup $(NEEDS_FAST) $(PYTHON)
+	@test -n '$(NEWER_POSTGRES)' -o -x '$(NEWER)/postgres' || micromamba create -qy -p '$(NEWER:/bin=)' -c conda-forge postgresql=18
+	NEWER_POSTGRES='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_upgrade.py Tests/Backups/test_restore_faults.py -k 'upgrade or newer'
+	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_streams.py
 
 manual: $(NEEDS_DEBUG) $(PYTHON)
 	$(PYTHON) tools/manual/reference.py --kintsugi '$(DEBUG_PROGRAM)' --check
 	BASE_PORT=$(BASE_PORT) $(PYTHON) tools/manual/follow.py --kintsugi '$(DEBUG_PROGRAM)'
 	$(HARNESS) tools/upgrade/stored.py --kintsugi '$(DEBUG_PROGRAM)'
+
+coverage: $(PYTHON)
+	@$(PYTHON) -B tools/test/coverage.py $(PROFILES) '$(or $(BINARY),.build/covered/release/kintsugi)' $(ONLY)
 
 simulation:
 	@tools/setup.sh build
