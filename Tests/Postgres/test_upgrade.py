@@ -313,6 +313,22 @@ def test_a_node_is_killed_at_each_step(cluster, victim, strategy):
 
 
 @with_newer
+def test_a_standby_that_dies_between_its_renames_leaves_no_clone(cluster):
+    shop = old_space(cluster, "--strategy", "in-sync")
+    with writing(shop) as check:
+        _, standby, other = shop.roles()
+        copy = shop.path(standby)
+        process = begin(shop, node=other)
+        reach((copy / "data.new").exists)
+        cluster.kill(standby)
+        (copy / "data").rename(copy / "data.kept")
+        assert outcome(process)["stage"] == "abandoned"
+        check()
+        cluster.start(standby)
+        expect_version(shop, OLD)
+
+
+@with_newer
 def test_other_commands_are_refused_and_a_dead_command_changes_nothing(cluster, refusal):
     shop = old_space(cluster, "--strategy", "primary-backup")
     with writing(shop):

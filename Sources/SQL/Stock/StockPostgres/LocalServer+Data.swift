@@ -93,7 +93,8 @@ extension LocalServer {
         }
         try self.retireData()
         try self.directory.rename(name, to: "data")
-        self.directory.remove("data.old")
+        // An earlier run may have died between these renames, and left its clone.
+        for leftover in ["data.old", "data.new"] { self.directory.remove(leftover) }
     }
 
     func discardKept() throws {
