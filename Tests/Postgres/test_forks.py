@@ -140,7 +140,9 @@ def test_a_standby_that_is_far_behind_is_named_and_passed_over(cluster, shop, re
     shop.run_directly(slow, "select pg_wal_replay_pause()")
     for _ in range(18):
         shop.run_directly(primary, "select pg_logical_emit_message(true, '', ''), pg_switch_wal()")
-    eventually("the warning", lambda: "MiB behind" in str(shop.info()["postgres"]["copies"]))
+    eventually("the warning", lambda: "MiB behind" in str(shop.info()["postgres"]["copies"][slow - 1]))
+    # The same sample can find the other standby as far behind.
+    eventually("the replay", lambda: shop.info()["postgres"]["copies"][current - 1].get("replay_lag_bytes") == 0)
     # After ten seconds without progress it is no longer a standby at all.
     assert re.search("yet to replay|no current standby", refusal("transfer", "--group", "shop", "--to", str(slow)))
     offset = log.stat().st_size
