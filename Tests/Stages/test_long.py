@@ -42,3 +42,11 @@ def test_a_failure_stands_until_its_stage_passes(tmp_path):
     assert (ran, done.returncode) == ("abc", 1)
     (tmp_path / "b").unlink()
     assert [long(tmp_path, "--minutes", "0")[1].returncode for _ in range(2)] == [1, 0]
+
+
+def test_the_report_says_why_a_tests_command_failed(tmp_path):
+    (tmp_path / "test_it.py").write_text("import os\ndef test(): assert not os.system('expr 6 + 36 >&2; false')")
+    stages = [sys.executable, "-B", TOOLS / "stages.py", "."]
+    subprocess.run([*stages, "run", "a", sys.executable, "-m", "pytest", "-rf"], cwd=tmp_path, check=False)
+    report = subprocess.run([*stages, "report"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "  42" in report.stdout.splitlines()

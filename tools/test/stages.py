@@ -23,6 +23,8 @@ SWIFT_TIME = re.compile(r". Test (?!run with )(?P<test>.+) (?:passed|failed) aft
 PYTEST_TIME = re.compile(r"(?P<seconds>[\d.]+)s (?:setup|call|teardown) +(?P<test>.+)")
 # Swift Testing prints an issue's details on the lines below it.
 FAILURE = re.compile(r"^✘ .* recorded an issue.*(?:\n[↳ ].*)*|^(?:FAILED|ERROR) .*|^.*Fatal error.*", re.MULTILINE)
+# Of a command that failed, pytest's summary has only the exit status.
+CAPTURED_ERRORS = re.compile(r"^-+ Captured stderr call -+(?:\n(?![-=_]{3}).*){1,5}", re.MULTILINE)
 
 
 @dataclass
@@ -102,7 +104,8 @@ def print_times(stages: list[Stage]) -> None:
 
 def print_failure(folder: Path, stage: Stage) -> None:
     log = log_of(folder, stage.name)
-    lines = "\n".join(FAILURE.findall(log)).splitlines()[:FAILURE_LINES] or log.splitlines()[-FAILURE_LINES:]
+    findings = FAILURE.findall(log) + CAPTURED_ERRORS.findall(log)
+    lines = "\n".join(findings).splitlines()[:FAILURE_LINES] or log.splitlines()[-FAILURE_LINES:]
     print(f"\n{stage.name} failed with status {stage.status}; see {folder}/{stage.name}.log")
     for line in lines:
         print(f"  {line[:COLUMNS]}")
