@@ -69,6 +69,28 @@ import Testing
         #expect(seen.map(\.back) == [nil, .seconds(2)])
     }
 
+    @Test func incidentsCloseWhileNewOnesKeepComing() {
+        var overdue = OverdueIncidents()
+        for second: UInt64 in 1...30 {
+            self.apply(self.outage(from: 10 * second, seconds: 1), at: 10 * second + 5)
+            let found = overdue.review(self.catalog.ledger.assess(present: []), now: self.reading(second).instant)
+            self.apply(.closeIncidents(found.map(\.closure)), at: 10 * second + 5)
+        }
+        #expect(self.catalog.ledger.closed.map(\.id) == Array(1...20))
+    }
+
+    @Test func neitherAFreezeNorTheTimeBeforeANewFactMakesAnIncidentOverdue() {
+        var overdue = OverdueIncidents()
+        func isOverdue(at second: UInt64) -> Bool {
+            !overdue.review(self.catalog.ledger.assess(present: []), now: self.reading(second).instant).isEmpty
+        }
+        self.apply(self.outage(from: 100, seconds: 1), at: 105)
+        #expect([105, 200].map(isOverdue) == [false, false])
+        self.apply(self.outage(seenBy: 2, from: 100, seconds: 1), at: 201)
+        let first = (201...220).first(where: isOverdue)
+        #expect(first == 211)
+    }
+
     private func totals(days: UInt64, at second: UInt64) -> ServiceTotals {
         self.catalog.ledger.availability.totals(of: .default, days: days, now: self.reading(second).wall)
     }

@@ -2,23 +2,30 @@ import Catalog
 import Journal
 import Logging
 import NodeCore
+import Platform
 import Replication
 import Telemetry
 
 /// What the log has said about the ledger's latest incidents.
 struct LedgerLog {
+    /// Each look assesses all open incidents, so it waits this long for each of them.
+    static let pause = Nanoseconds.milliseconds(10)
+
     /// Of the system group. Nil before the first look.
     var appliedIndex: LogIndex?
     var logged: [UInt64: (state: Incident.State, cause: Incident.Cause)] = [:]
+    var due = Clock.now
 }
 
 extension Runtime {
     /// Logs each incident when it opens, changes or closes. While any is open, all other lines carry its id too.
     func logIncidents() {
-        guard self.hasServed, let index = self.core.appliedIndex(of: .system), index != self.ledgerLog.appliedIndex
+        guard self.hasServed, Clock.now >= self.ledgerLog.due, let index = self.core.appliedIndex(of: .system),
+            index != self.ledgerLog.appliedIndex
         else { return }
         let (before, faults) = (self.ledgerLog, self.core.incidents(latest: 64).filter { $0.id != 0 })
         self.ledgerLog = LedgerLog(appliedIndex: index)
+        self.ledgerLog.due = Clock.now + LedgerLog.pause * UInt64(faults.count { $0.state != .closed })
         let open = faults.filter { $0.state != .closed }.suffix(8).map { "\($0.id)" }
         self.logger[metadataKey: "incident"] = nil
         for fault in faults {

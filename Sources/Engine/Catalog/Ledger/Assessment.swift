@@ -114,8 +114,9 @@ extension Ledger {
     /// Groups the facts that are not closed. Only a failover without a loss or a fault is in no assessment.
     /// - Parameter present: the nodes that can still report.
     package func assess(present: Set<NodeID>) -> [Assessment] {
+        let restarts = self.facts.conditions.all.filter { $0.cause == .allDown }
         let faults = Diagnosis(self.facts.conditions.all.filter { !$0.filing.isClosed }).faults.map {
-            DiagnosedFault($0, among: self.facts.conditions.all)
+            DiagnosedFault($0, among: restarts)
         }
         let attribution = Attribution(faults)
         // The faults come first, and then what none of them explains.

@@ -2,23 +2,43 @@ import Replication
 
 /// Finds the faults that explain an interruption or a failover. It answers with their positions.
 struct Attribution {
-    private typealias Lead = (fault: Int, clue: Clue)
+    /// A class, because a clue is costly to copy.
+    private final class Lead {
+        let fault: Int
+        let clue: Clue
+
+        init(_ clue: Clue, to fault: Int) { (self.fault, self.clue) = (fault, clue) }
+    }
 
     /// Leaves a primary the time to drop a copy from its set.
     private static let aftermath = Nanoseconds.seconds(1)
 
     private let faults: [DiagnosedFault]
     private let leads: [Lead]
+    /// Of each lead, from its start until its subject was back. It explains nothing that is further away.
+    private let reaches: [TimeSpan]
 
     init(_ faults: [DiagnosedFault]) {
         self.faults = faults
-        self.leads = faults.indices.flatMap { at in faults[at].clues.map { (at, $0) } }
+        self.leads = faults.indices.flatMap { at in faults[at].clues.map { Lead($0, to: at) } }
+        self.reaches = self.leads.map {
+            let condition = $0.clue.condition
+            let length = max(condition.ceased ?? .max, condition.back ?? .max)
+            return TimeSpan(WallTime(nanoseconds: $0.clue.span.start), condition.time.later(by: length))
+        }
+    }
+
+    private func leads(near span: TimeSpan) -> [Lead] {
+        var near: [Lead] = []
+        for (at, reach) in self.reaches.enumerated() where reach.touches(span) { near.append(self.leads[at]) }
+        return near
     }
 
     /// Several, if the space lacked several nodes. A fault that has long been open explains it only if no new one does.
     func faults(behind interruption: ServiceInterruption) -> [Int] {
         let span = interruption.span
-        let current = self.leads.filter { $0.clue.span.touches(span) }
+        let near = self.leads(near: span)
+        let current = near.filter { $0.clue.span.touches(span) }
         func isNew(_ lead: Lead) -> Bool { lead.clue.condition.time.later(by: Self.aftermath) >= interruption.time }
         func isAway(_ lead: Lead) -> Bool { lead.clue.cause.kind == .node || lead.clue.cause == .noAnswer }
         let blamed = current.filter { interruption.blamed.contains($0.clue.subject) }
@@ -37,7 +57,7 @@ struct Attribution {
         guard interruption.outage == nil || interruption.isNotable else {
             return self.nearest(blamed, to: interruption.time)
         }
-        let recovering = self.leads.filter {
+        let recovering = near.filter {
             let condition = $0.clue.condition
             return TimeSpan(
                 condition.time.later(by: condition.ceased ?? .max), condition.time.later(by: condition.back ?? .max)
@@ -52,12 +72,13 @@ struct Attribution {
 
     /// - Parameter felt: the faults of the interruptions that it ended.
     func faults(behind failover: Failover, felt: [Int]) -> [Int] {
-        let current = self.leads.filter { $0.clue.span.touches(TimeSpan(at: failover.time)) }
+        let near = self.leads(near: TimeSpan(at: failover.time))
+        let current = near.filter { $0.clue.span.touches(TimeSpan(at: failover.time)) }
         let accepted = current.filter { failover.loss == .unknown && $0.clue.cause == .rolledBack }.map(\.fault)
         let ofLeader = self.nearest(
             current.filter { $0.clue.subject == failover.from && self.faults[$0.fault].nodes.contains(failover.from) },
             to: failover.time)
-        let blackouts = self.leads.filter {
+        let blackouts = near.filter {
             let condition = $0.clue.condition
             return self.faults[$0.fault].isBlackout && condition.observer == condition.subject
                 && TimeSpan(condition.time, condition.time.later(by: condition.back ?? .max)).touches(
@@ -71,13 +92,15 @@ struct Attribution {
 
     /// Whether the observer was itself away. What it could not serve then, others may have.
     func wasAway(during interruption: ServiceInterruption) -> Bool {
-        let gone = self.leads.lazy.map(\.clue).filter {
+        let near = self.leads(near: interruption.span)
+        let gone = near.lazy.map(\.clue).filter {
             $0.cause.kind == .node && !$0.isOfNetwork
                 && $0.span.overlap(with: interruption.span) > interruption.length / 2
         }.map(\.subject)
-        return self.leads.contains { fault, clue in
-            let fault = self.faults[fault]
-            guard fault.nodes.contains(interruption.observer), !fault.isBlackout else { return false }
+        return near.contains { lead in
+            guard self.faults[lead.fault].nodes.contains(interruption.observer) else { return false }
+            let (fault, clue) = (self.faults[lead.fault], lead.clue)
+            guard !fault.isBlackout else { return false }
             let isCut =
                 clue.isOfNetwork && Set(fault.nodes).union(gone).count < clue.condition.rates.nodes ?? .max
                 && clue.cause != .slowLink

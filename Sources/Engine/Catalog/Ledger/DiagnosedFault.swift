@@ -13,8 +13,8 @@ struct DiagnosedFault {
     /// The absence of the first node to serve again, if that was none of the last to die.
     private var firstBack: NodeCondition?
 
-    /// - Parameter known: all conditions, including those of closed incidents.
-    init(_ clues: [Clue], among known: [NodeCondition] = []) {
+    /// - Parameter restarts: all `allDown` conditions, including those of closed incidents.
+    init(_ clues: [Clue], among restarts: [NodeCondition] = []) {
         func all(_ cause: Incident.Cause) -> [Clue] { clues.filter { $0.cause == cause } }
         let sightings = clues.filter(\.isSighting).sorted { $0.condition.time < $1.condition.time }
         let unwitnessed = clues.filter { $0.isUnwitnessed && $0.cause != .absent }
@@ -36,8 +36,8 @@ struct DiagnosedFault {
                 shortest.cause == .allDown || shortest.condition.rates.atClose?.all ?? .max < 2 * self.nodes.count
             let inside = TimeSpan(
                 WallTime(nanoseconds: shortest.span.start).later(by: .seconds(1)), shortest.condition.time)
-            self.firstBack = known.filter {
-                $0.cause == .allDown && $0.time.nanoseconds > inside.start && $0.span.end < inside.end
+            self.firstBack = restarts.filter {
+                $0.time.nanoseconds > inside.start && $0.span.end < inside.end
             }.min { $0.span.end < $1.span.end }
         } else if self.cause == .allDown {
             self.cause = .restarted

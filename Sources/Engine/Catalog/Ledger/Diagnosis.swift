@@ -56,7 +56,8 @@ struct Diagnosis {
         // Whoever was cut off while a node died finds it dead afterwards, and seems to have missed it all along.
         let deaths = Set(
             pairs.filter { clues[$0].cause.endsRun && clues[$1].outlives(clues[$0]) }.map { self.root(of: $0.0) })
-        for at in clues.indices where clues[at].isSighting && mirrored.subtracting(deaths).contains(self.root(of: at)) {
+        let cuts = mirrored.subtracting(deaths)
+        for at in clues.indices where clues[at].isSighting && cuts.contains(self.root(of: at)) {
             self.clues[at].isOfNetwork = true
         }
         for (a, b) in pairs {

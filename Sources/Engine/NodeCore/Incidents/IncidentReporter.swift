@@ -9,8 +9,6 @@ package final class IncidentReporter: CorePart {
     /// Reports share the disk with the votes of an election: they come after it, or half a second later.
     private static let patienceForElection = Nanoseconds.milliseconds(500)
     private static let patienceForCatalog = Nanoseconds.seconds(3)
-    /// If the ledger has not changed for so long, a node that has not confirmed it is no longer waited for.
-    private static let patienceForWitnesses = Nanoseconds.seconds(10)
 
     /// Only simulations set it.
     var mistake: ((inout FactSet) -> Void)?
@@ -21,10 +19,11 @@ package final class IncidentReporter: CorePart {
     /// What the file has, or is being given. Nil after a failure.
     private var saved: FactSet?
     private var legacy = LegacyReporter()
+    private var overdue = OverdueIncidents()
     private var reportedAt = Instant(nanoseconds: 0)
     private var electionSince: Instant?
     /// The incidents that could close, as of a ledger and the nodes that were present.
-    private var review: (revision: UInt64, state: UInt64, present: Set<NodeID>, at: Instant, complete: [Assessment])?
+    private var review: (revision: UInt64, state: UInt64, present: Set<NodeID>, complete: [Assessment])?
 
     init(_ table: GroupTable, book: IncidentBook, service: ServiceWatch, scrub: RotRepairer) {
         (self.book, self.service, self.scrub) = (book, service, scrub)
@@ -96,12 +95,14 @@ package final class IncidentReporter: CorePart {
         // A symptom that may yet be confirmed could belong to one of them.
         let seen = self.book.conditions.hasUnconfirmed ? 0 : catalog.ledger.revision
         let confirmed = catalog.ledger.revision(seenBy: self.me)
-        if news.count > 0 || seen > confirmed && complete.contains(where: { $0.revision > confirmed }) {
+        let overdue = self.system.isLeader ? self.overdue.review(complete, now: self.now) : []
+        if !overdue.isEmpty {
+            self.tell(.closeIncidents(overdue.map(\.closure)))
+        } else if news.count > 0 || seen > confirmed && complete.contains(where: { $0.revision > confirmed }) {
             self.tell(.facts(Ledger.Report(of: self.me, seen: seen, news, at: self.book.reading.wall)))
         } else if self.system.isLeader, let review = self.review, !complete.isEmpty {
-            let isOverdue = self.roster.hasLasted(review.at, Self.patienceForWitnesses)
             let agreed = review.present.map(catalog.ledger.revision(seenBy:)).min() ?? 0
-            let closures = complete.filter { isOverdue || $0.revision <= agreed }.map(\.closure)
+            let closures = complete.filter { $0.revision <= agreed }.map(\.closure)
             if !closures.isEmpty { self.tell(.closeIncidents(closures)) }
         }
     }
@@ -122,7 +123,7 @@ package final class IncidentReporter: CorePart {
                 && self.book.outbox.conditions[key] == nil && self.book.outbox.interruptions[key] == nil
         }
         let complete = ledger.assess(present: present).filter(\.isComplete)
-        self.review = (ledger.revision, state, present, self.now, complete)
+        self.review = (ledger.revision, state, present, complete)
         return complete
     }
 
