@@ -12,6 +12,11 @@ import Testing
         return String(decoding: reply.bytes, as: UTF8.self)
     }
 
+    @Test func aMalformedIndexIsReportedBeforeOneOutOfRange() {
+        #expect(Self.run(.small(), 0, "swapdb", "-1", "x", at: 1) == "-ERR invalid second DB index\r\n")
+        #expect(Self.run(.small(), 0, "swapdb", "-1", "1", at: 1) == "-ERR DB index is out of range\r\n")
+    }
+
     /// Laravel's `cache:clear` is FLUSHDB of database 1; sessions and jobs are in 0.
     @Test func flushingOneLeavesTheOthers() throws {
         let machine = CacheMachine.small()

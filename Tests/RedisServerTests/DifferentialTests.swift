@@ -19,11 +19,24 @@ private struct Comparison {
 
     static func areEqual(_ request: [[UInt8]], _ reference: [UInt8], _ ours: [UInt8], queued: [[[UInt8]]]) -> Bool {
         if reference == ours { return true }
-        guard let first = reference.first, first == ours.first, first != 0x2d, let name = request.first else {
-            return false
+        let name = String(decoding: request.first ?? [], as: UTF8.self).lowercased()
+        guard reference.first == ours.first, ours.first != 0x2d else {
+            return self.isDocumented(name, Reply(reference), Reply(ours))
         }
-        return self.areEqual(
-            String(decoding: name, as: UTF8.self).lowercased(), request, Reply(reference), Reply(ours), queued: queued)
+        return self.areEqual(name, request, Reply(reference), Reply(ours), queued: queued)
+    }
+
+    /// The differences that docs/reference/redis.md lists, and that random requests come upon about once in 100,000.
+    private static func isDocumented(_ name: String, _ reference: Reply, _ ours: Reply) -> Bool {
+        switch (name, reference, ours) {
+        case ("zunion", .array(let reference), .array(let ours)), ("zinter", .array(let reference), .array(let ours)):
+            reference.elementsEqual(ours) { $0 == $1 || self.isDocumented(name, $0, $1) }
+        case ("zunion", _, _), ("zinter", _, _):
+            [Reply.bulk, Reply.simple].contains { reference == $0(Array("-0".utf8)) && ours == $0(Array("0".utf8)) }
+        case ("lcs", _, .error(let text)), ("xautoclaim", .error(let text), _):
+            text.starts(with: "ERR Insufficient memory".utf8)
+        default: false
+        }
     }
 
     static func areEqual(_ request: [[UInt8]], _ reference: Reply, _ ours: Reply) -> Bool {
@@ -34,6 +47,7 @@ private struct Comparison {
         _ name: String, _ request: [[UInt8]], _ reference: Reply, _ ours: Reply, queued: [[[UInt8]]]
     ) -> Bool {
         if reference == ours, name != "exec" { return true }
+        if self.isDocumented(name, reference, ours) { return true }
         let second = request.count > 1 ? String(decoding: request[1], as: UTF8.self).lowercased() : ""
         switch (name, reference, ours) {
         case ("exec", .array(let reference), .array(let ours)):
@@ -215,9 +229,7 @@ private struct Comparison {
             )
         }
         for (request, (expected, given)) in zip(answered, zip(expected, given)) {
-            if !Comparison.areEqual(request.words, expected, given, queued: pair.queued),
-                !Self.isDocumented(request.words, expected, given)
-            {
+            if !Comparison.areEqual(request.words, expected, given, queued: pair.queued) {
                 var (expected, given) = (expected, given)
                 var note = ""
                 if case (.array(let all), .array(let own)) = (Reply(expected), Reply(given)), all.count == own.count,
@@ -260,19 +272,6 @@ private struct Comparison {
             has("+") || has("streams") && request.drop { $0.map { $0 | 0x20 } != Array("streams".utf8) }.count % 2 == 0
         case "xgroup", "xinfo": has("createconsumer") || has("consumers")
         case "xsetid": true
-        default: false
-        }
-    }
-
-    /// The differences that docs/limits.md lists, and that random requests come upon about once in 100,000.
-    private static func isDocumented(_ request: [[UInt8]], _ reference: [UInt8], _ ours: [UInt8]) -> Bool {
-        let words = request.map { String(decoding: $0, as: UTF8.self).lowercased() }
-        let (theirs, own) = (String(decoding: reference, as: UTF8.self), String(decoding: ours, as: UTF8.self))
-        return switch words[0] {
-        case "zunion", "zinter":
-            theirs.replacing("$2\r\n-0\r\n", with: "$1\r\n0\r\n").replacing(",-0\r\n", with: ",0\r\n") == own
-        case "lcs": own.hasPrefix("-ERR Insufficient memory")
-        case "xautoclaim": theirs.hasPrefix("-ERR Insufficient memory")
         default: false
         }
     }

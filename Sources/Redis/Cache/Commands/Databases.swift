@@ -117,6 +117,9 @@ extension CacheMachine {
 
     /// SWAPDB. O(1), whatever is in them.
     func swapDatabases(_ reply: inout ReplyBuffer) {
+        func isNumber(_ at: Int) -> Bool { integer(self.arguments[at]).flatMap(Int32.init(exactly:)) != nil }
+        // Redis reads both numbers before it checks their range.
+        if isNumber(0), !isNumber(1), !self.isBeforeVersion9 { return reply.error("ERR invalid second DB index") }
         guard
             let one = self.database(self.arguments[0], malformed: "ERR invalid first DB index", &reply),
             let other = self.database(self.arguments[1], malformed: "ERR invalid second DB index", &reply)
