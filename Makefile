@@ -48,7 +48,7 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
-.PHONY: coverage debug-build test-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
+.PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
@@ -72,7 +72,7 @@ help:
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "  seeds           simulate 3,000 fresh seeds with drawn options (SEED, COUNT)"
-	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server"
+	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server (SEED)"
 	@echo "  fuzz            fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
 	@echo "  fuzz-ports      send valid requests to every client port for 30 minutes (SECONDS, FUZZ_SEED, ONLY=port, PACE)"
 	@echo "  drill           the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
@@ -152,11 +152,11 @@ apps: $(NEEDS_FAST)
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq
 	@.build/apps/bin/python Examples/apps/run.py --kintsugi '$(FAST_PROGRAM)' --seconds $(or $(SECONDS),30)
 
-clients: $(NEEDS_DEBUG)
+clients: $(NEEDS_FAST)
 	@tools/setup.sh clients
 	@test -x .build/clients/bin/python || python3 -m venv .build/clients
 	@.build/clients/bin/pip install --quiet --disable-pip-version-check --requirement tools/clients/requirements.txt
-	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi '$(DEBUG_PROGRAM)' \
+	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi '$(FAST_PROGRAM)' \
 		--fault $(or $(FAULT),dead) --rounds $(or $(ROUNDS),10) $(if $(ONLY),--only $(ONLY))
 
 debug-build:
@@ -165,6 +165,9 @@ debug-build:
 
 test-build: setup
 	$(DEBUG_BUILD) --build-tests
+
+tested-build: setup
+	$(TESTED_BUILD) --build-tests
 
 # A Python test is selected by its path or its name, and a Swift test by a regular expression.
 # A selection of which every test is skipped has not passed.
@@ -298,9 +301,7 @@ manual: $(NEEDS_DEBUG) $(PYTHON)
 coverage: $(PYTHON)
 	@$(PYTHON) -B tools/test/coverage.py $(PROFILES) '$(or $(BINARY),.build/covered/release/kintsugi)' $(ONLY)
 
-simulation:
-	@tools/setup.sh build
-	$(TESTED_BUILD) --build-tests
+simulation: tested-build
 	$(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)$(ONLY:%=.*(%))'
 
 seeds:
@@ -308,14 +309,16 @@ seeds:
 	$(TESTED_BUILD) --product seeds
 	$(TESTED)/seeds --draw $(or $(SEED),$(shell date +%s)000) $(or $(COUNT),3000)
 
-# Some two minutes.
-differential: test-build
-	for seed in $$(seq 1 2 19); do BASE_PORT=$(BASE_PORT) DIFFERENTIAL_SEED=$$seed $(SWIFT_TEST) --filter DifferentialTests || exit; done
+differential fuzz: TESTS_IN = $(TESTED)
+differential: tested-build
+	first=$(or $(SEED),$(shell date +%s)00); for seed in $$(seq $$first 2 $$((first + 18))); do \
+		BASE_PORT=$(BASE_PORT) DIFFERENTIAL_SEED=$$seed $(SWIFT_TEST) --filter DifferentialTests || exit; \
+	done
 
 # Every suite whose name ends in FuzzTests, one after the other, each with 2 GiB of memory at most.
 FUZZ_SECONDS ?= 300
 FUZZ_SEED ?= $(shell date +%s)
-fuzz: test-build
+fuzz: tested-build
 	@suites=$$($(SWIFT_TEST) --list-tests | cut -d/ -f1 | grep 'FuzzTests$$' | grep -e '$(ONLY)' | sort -u); \
 	test -n "$$suites" || { echo "no such suite" >&2; exit 1; }; \
 	for suite in $$suites; do \
@@ -369,17 +372,17 @@ eviction: $(NEEDS_FAST) $(PYTHON)
 			--max-memory $(or $(MIB),128) $(if $(PORT),--base-port $(PORT)) || exit; \
 	done
 
-upgrade: setup $(if $(TO),,$(NEEDS_DEBUG)) $(PYTHON)
+upgrade: setup $(if $(TO),,$(NEEDS_FAST)) $(PYTHON)
 	$(if $(FROM),,$(error Name the old release: make upgrade FROM=COMMIT))
-	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),$(DEBUG_PROGRAM))'
+	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),$(FAST_PROGRAM))'
 
 example: $(PYTHON)
 	$(HARNESS) tools/manual/example.py
 
 docs:
 	@tools/setup.sh build
-	$(DEBUG_BUILD) --target KintsugiTesting
-	@tools/manual/docc.sh
+	$(TESTED_BUILD) --target KintsugiTesting
+	@tools/manual/docc.sh $(TESTED)
 
 bench: $(NEEDS_FAST)
 	@Benchmarks/bench.py --program '$(abspath $(FAST_PROGRAM))'

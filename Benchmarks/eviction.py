@@ -129,9 +129,13 @@ class Flood:
             jobs = [pool.submit(self.write_pages, node) for node in others]
             jobs += [pool.submit(self.write_items, space, others[0]) for space in self.items]
 
+            def await_batch(number: int) -> None:
+                eventually("writes", lambda: len(self.batches) > number or any(job.done() for job in jobs))
+
             def write_half() -> None:
                 goal = sum(self.batches) + size // 2
-                eventually("writes", lambda: sum(self.batches) >= goal or any(job.done() for job in jobs))
+                while sum(self.batches) < goal and not any(job.done() for job in jobs):
+                    await_batch(len(self.batches))
 
             try:
                 write_half()
