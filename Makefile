@@ -6,7 +6,8 @@ DIST := dist
 LAST_RELEASE := 52979747
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
-SWIFT_FILES := Package.swift Sources Tests
+# swift-format opens all its files at once, and an ordinary user may have 1,024 open.
+SWIFT_FORMAT := find Package.swift Sources Tests -name '*.swift' -print0 | xargs -0 -n 500 swift format
 # Exclusive access is checked in the tests; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
@@ -422,12 +423,12 @@ $(PYTHON): tools/python/requirements.txt
 	@$@ -m pip install --quiet --disable-pip-version-check --requirement $< || { rm $@; exit 1; }
 
 lint: $(PYTHON)
-	@swift format lint --strict --parallel --recursive $(SWIFT_FILES)
+	@$(SWIFT_FORMAT) lint --strict --parallel
 	@tools/python/lint.sh
 	@$(PYTHON) tools/manual/links.py
 
 format:
-	@swift format --in-place --parallel --recursive $(SWIFT_FILES)
+	@$(SWIFT_FORMAT) --in-place --parallel
 
 clean:
 	rm -rf .build
