@@ -78,7 +78,7 @@ help:
 	@echo "  fuzz-ports      send valid requests to every client port for 30 minutes (SECONDS, FUZZ_SEED, ONLY=port, PACE)"
 	@echo "  drill           the smoke drill; drill-broken checks that it convicts a planted bug 10 times"
 	@echo "  rot             corrupt a stopped node's files 100 times, and check the repair"
-	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes"
+	@echo "  kills           kill a leader 100 times under each strategy, and count lost writes (STRATEGY)"
 	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
 	@echo "  leases          pause and cut off a leader that reads by lease 100 times, and look for stale reads (needs root)"
 	@echo "  pauses          meet idle and busy in-sync and primary-backup caches with each fault of one node (needs root)"
@@ -270,9 +270,9 @@ stage-test-build: stage-build
 stage-simulation: stage-test-build
 	@$(STAGES) $(LOGS) run --idle simulation $(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)'
 
-SLOW_STAGES := slow-backups slow-postgres slow-scripts
-LONG_STAGES := $(SLOW_STAGES) newer-postgres simulation seeds differential fuzz fuzz-ports drill drill-broken rot kills alter leases pauses \
-	eviction zones $(foreach soak,soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
+SLOW_STAGES := slow-backups slow-postgres slow-mounts slow-scripts
+LONG_STAGES := $(SLOW_STAGES) newer-postgres simulation seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
+	eviction zones $(foreach soak,kills soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
 long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
@@ -282,7 +282,8 @@ FAST_PYTEST := KINTSUGI='$(abspath $(FAST_PROGRAM))' BASE_PORT=$(BASE_PORT) $(PY
 .PHONY: $(SLOW_STAGES) newer-postgres
 slow-backups: PATHS = Tests/Backups
 slow-postgres: PATHS = Tests/Postgres
-slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres
+slow-mounts: PATHS = Tests/Mounts
+slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Mounts
 $(SLOW_STAGES): setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh frameworks
 	$(FAST_PYTEST) -m long $(PATHS)
@@ -350,9 +351,9 @@ drill-broken: setup
 		test $$? = 1 && grep -E '^redis-.*writes were (lost|missed)' .build/broken/verdict || exit; \
 	done
 
-# Some ten minutes.
-kills: $(NEEDS_FAST)
-	@Benchmarks/kills.py --kintsugi '$(FAST_PROGRAM)'
+kills: $(STRATEGIES:%=kills-%)
+kills-%: $(NEEDS_FAST)
+	@Benchmarks/kills.py --kintsugi '$(FAST_PROGRAM)' --strategy $*
 
 # Some two minutes.
 alter: $(NEEDS_FAST)
