@@ -148,6 +148,7 @@ endif
 
 # The frameworks have a Python of their own, outside the system's; arq wants an older redis-py than the others.
 apps: $(NEEDS_FAST)
+	@tools/setup.sh apps
 	@test -x .build/apps/bin/python || python3 -m venv .build/apps
 	@.build/apps/bin/pip install --quiet --disable-pip-version-check --requirement Examples/apps/requirements.txt
 	@test -d .build/apps/arq || .build/apps/bin/pip install --quiet --disable-pip-version-check --no-warn-conflicts --target .build/apps/arq arq

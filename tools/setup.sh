@@ -1,7 +1,8 @@
 #!/bin/bash
 # Installs, quietly, what is missing of the system: `setup.sh build` what the program is built with, `setup.sh` also what
 # tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh clients` also the
-# client libraries of `make clients`, `setup.sh frameworks` also Django and Rails, `setup.sh package` also the packaging tools.
+# client libraries of `make clients`, `setup.sh apps` also those of `make apps`, `setup.sh frameworks` also Django and Rails,
+# `setup.sh package` also the packaging tools.
 set -euo pipefail
 missing=()
 root=()
@@ -44,6 +45,8 @@ elif [ "${1:-}" = package ]; then
 elif [ "${1:-}" = clients ]; then
   need python3-venv ruby-redis ruby-sidekiq php-cli php-redis golang-go golang-gopkg-redis.v5-dev haproxy nodejs \
     node-redis iproute2 nftables
+elif [ "${1:-}" = apps ]; then
+  need python3-venv ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-{cache,queue,redis}
 elif [ "${1:-}" = frameworks ]; then
   need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
 elif [ "${1:-}" != build ]; then

@@ -25,7 +25,9 @@ async def main():
     loop = asyncio.get_running_loop()
 
     def send(job):
-        asyncio.run_coroutine_threadsafe(pool.enqueue_job("work", job), loop).result()
+        # arq takes a broken connection for a duplicate job, and returns None for both.
+        if asyncio.run_coroutine_threadsafe(pool.enqueue_job("work", job), loop).result() is None:
+            raise ConnectionError
 
     await asyncio.to_thread(ledger.produce, send)
     await asyncio.to_thread(ledger.settle)

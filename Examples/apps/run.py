@@ -39,9 +39,10 @@ APPS = {
     "Laravel": "laravel_cache.php",
     "PHP's sessions": "php_sessions.php",
 }
-# By the ends of the programs' names; and what Debian calls the packages.
+# By the ends of the programs' names.
 LANGUAGES = {"py": sys.executable, "rb": "ruby", "php": "php"}
-PACKAGES = "ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-cache php-illuminate-queue php-illuminate-redis"
+# These lose what is in transit to a client when its server dies; see docs/reference/compatibility.md.
+MAY_LOSE: tuple[str, ...] = ("Celery", "Huey", "Sidekiq", "python-socketio", "publish/subscribe")
 
 
 class Cluster:
@@ -105,8 +106,9 @@ def main():
               if not options.apps or any(app.lower() in name.lower() for app in options.apps)}
     missing = {language for language in LANGUAGES.values() if not shutil.which(language)}
     if missing:
-        print(f"without {' and '.join(sorted(missing))}; for all rows: apt install {PACKAGES}")
+        print(f"without {' and '.join(sorted(missing))}; for all rows: tools/setup.sh apps")
     print(f"{'framework':20}{'jobs acknowledged':>18}{'errors seen':>13}{'lost':>6}{'done twice':>12}{'longest wait':>14}")
+    failed: list[str] = []
     with tempfile.TemporaryDirectory() as directory:
         directory = options.keep or directory
         for name, program in chosen.items():
@@ -127,6 +129,10 @@ def main():
                     cluster.stop()
             taken, errors, lost, twice, wait = judge(ledger)
             print(f"{name:20}{taken:18}{errors:13}{lost:6}{twice:12}{wait:12.1f} s", flush=True)
+            if not taken or (lost and not name.startswith(MAY_LOSE)):
+                failed.append(name)
+    if failed:
+        sys.exit(f"lost an acknowledged job, or had none acknowledged: {'; '.join(failed)}")
 
 
 if __name__ == "__main__":
