@@ -130,6 +130,7 @@ class Flood:
             jobs += [pool.submit(self.write_items, space, others[0]) for space in self.items]
 
             def await_batch(number: int) -> None:
+                """Only silence fails the run: how long all the writes take depends on the machine."""
                 eventually("writes", lambda: len(self.batches) > number or any(job.done() for job in jobs))
 
             def write_half() -> None:
