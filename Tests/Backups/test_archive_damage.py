@@ -86,15 +86,18 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
         archived(kintsugi, "photos")
         kintsugi("backup", "restore", *target, "--space", "photos", "--as", "copy")
         assert Objects(kintsugi, "copy").read(REDIS) == {0, 1}
+        base = kintsugi.status()["last_written"]
         assert hole in kintsugi.refusal("backup", "verify", *target, "--replay")
         eventually("the hole in the status", lambda: not is_listed(kintsugi.status()["archive"], "photos", at))
+        # This failure asks for a base too, which would store the deleted chunks again before they are missed.
+        eventually("the base after the replay", lambda: kintsugi.status()["last_written"] != base)
 
         # Later damage is mended too, although the hole still fails every test.
-        base = eventually("no base in progress", lambda: not (now := kintsugi.status()).get("running") and now)
+        base = kintsugi.status()["last_written"]
         for path in target[0].glob("chunks/*"):
             path.unlink()
         assert re.search("chunks (is|are) missing", kintsugi.refusal("backup", "verify", *target))
-        eventually("another base", lambda: kintsugi.status()["last_written"] != base["last_written"])
+        eventually("another base", lambda: kintsugi.status()["last_written"] != base)
         archived(kintsugi, "photos")
         kintsugi("backup", "restore", *target, "--space", "photos", "--as", "again")
         assert Objects(kintsugi, "again").read(REDIS) == {0, 1}
