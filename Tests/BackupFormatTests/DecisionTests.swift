@@ -29,6 +29,21 @@ import Testing
         #expect([3599, 3600].map(status.isVerificationDue) == [false, true])
     }
 
+    @Test func damageThatIsFoundDuringABaseGetsOneMore() throws {
+        func finish(_ status: BackupStatus) throws -> BackupStatus {
+            var attempt = try #require(status.running)
+            (attempt.id, attempt.ended) = ("id", attempt.started + 5)
+            return try #require(status.reporting(attempt))
+        }
+        var (status, test) = (self.hourly, BackupStatus.Attempt(node: 1, target: "/b", started: 11))
+        status.schedule?.continuous = true
+        test.error = "a chunk is corrupt"
+        let first = try #require(self.claim(status, by: 1, at: 10))
+        let damaged = try finish(first.verified(by: test, isRoutine: true))
+        let second = try #require(self.claim(damaged, by: 1, at: 20))
+        #expect(try finish(second.verified(by: test, isRoutine: true)).next_due == 3620)
+    }
+
     @Test func theUploaderHurriesUntilANewSpaceHasTheAwaitedMoment() {
         var archive = ArchiveStatus(node: 1)
         archive.complete_until_ms = 2000

@@ -82,7 +82,7 @@ package struct BackupScheduler: Sendable {
         let seen = snapshot.backupStatus
         let claimed = try cluster.changeStatus { stored in
             var status = stored
-            status.running = attempt
+            (status.running, status.next_due) = (attempt, claim.next_due)
             // The archive's reports change the status all the time, and have no bearing on the claim.
             let isUnchanged =
                 (stored.schedule, stored.running, stored.next_due) == (seen.schedule, seen.running, seen.next_due)

@@ -49,6 +49,7 @@ extension BackupStatus {
         }
         var status = self
         status.running = Attempt(node: node, target: schedule.target, started: now)
+        status.next_due = self.next_due ?? now
         return status
     }
 
@@ -92,6 +93,8 @@ extension BackupStatus {
         }
         status.last_written = id
         if attempt.incomplete != true { status.last_good = attempt }
+        // A test has failed since the claim, and this base may rely on what is damaged.
+        guard self.next_due != nil else { return status }
         // Also after an incomplete one. A backup each minute would soon push the older ones out.
         status.next_due = attempt.started &+ schedule.every_seconds
         return status
