@@ -109,9 +109,11 @@ class Rounds:
         except (Failure, OSError, subprocess.SubprocessError) as error:
             self._report(Finding(str(error).strip()))
 
-    def _draw_command(self) -> str | None:
+    def _draw_command(self, fault: str) -> str | None:
         is_wanted = self._random.random() < 1 / 3 or self.commands.due()
-        return self.commands.draw(self._random) if self._options.commands and is_wanted else None
+        command = self.commands.draw(self._random) if self._options.commands and is_wanted else None
+        # Both set the cluster's only schedule.
+        return None if (fault, command) == ("hung-backup", "rewind") else command
 
     def _draw_overlap(self) -> tuple[str, str] | None:
         """For a third of the faults. Every other pair begins with maintenance."""
@@ -132,7 +134,7 @@ class Rounds:
         earlier, fault = self._draw_overlap() or (None, self.faults.draw(self._random))
         self._drawn += 2 if earlier else 1
         self._strikes = []
-        command = None if earlier or FAULTS[fault].is_command else self._draw_command()
+        command = None if earlier or FAULTS[fault].is_command else self._draw_command(fault)
         node = self._random.choice(NODES)
         self._title = f"{fault} at node {node}" + (f" during {earlier or command}" if earlier or command else "")
         self._is_key_rotated |= command is not None and COMMANDS[command] is RotateKey
