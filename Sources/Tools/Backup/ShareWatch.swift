@@ -32,7 +32,8 @@ struct ShareWatch {
         guard let target = try? BackupTarget(secrets: snapshot.backups.secrets), target.isDirectory,
             let last = status.last_written
         else { return nil }
-        let repository = Repository(DirectoryStore(target.location), seal: Seal(key: target.key))
+        // Only names are read, and deriving the key is slow on purpose.
+        let repository = Repository(DirectoryStore(target.location), seal: Seal(key: nil))
         let series = HistoryName(ofCluster: snapshot.report.cluster, status).series
         return (try? repository.confirmPresence(of: last, in: series)) != nil
             && [Folder.backups, .packs].allSatisfy { access("\(target.location)/\($0.rawValue)", W_OK) == 0 }
