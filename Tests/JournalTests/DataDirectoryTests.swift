@@ -35,6 +35,17 @@ import Testing
         }
     }
 
+    @Test func aRecoveredNodeNeedsNoOldNodeToProveItsDisk() throws {
+        let (scratch, seed) = (Scratch(), testSeed())
+        let path = scratch.path + "/new"
+        let heritage = Salvage.Heritage(
+            cluster: seed.cluster, node: NodeID(1), address: ("127.0.0.1", 7101), strategy: .consensus,
+            runs: seed.peers.map { ($0.member, 1) }, groups: [RecoveredGroup(group: .system)])
+        try Salvage.make(at: path, gather: { heritage }, complete: { _ in })
+        let file = try Files.read(path + "/" + NodeFile.peerRunsA.rawValue)
+        #expect(PeerRuns.read(copies: [file]).runs?.isComplete == true)
+    }
+
     /// The history of the disk's starts goes with the number.
     @Test func historyOfStarts() throws {
         let scratch = Scratch()

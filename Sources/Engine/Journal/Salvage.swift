@@ -225,6 +225,8 @@ package enum Salvage {
     private static func runs(after known: [(member: MemberID, run: Run)], but node: NodeID) -> (PeerRuns, Run) {
         let last = (known.map(\.run).max() ?? 0) + 10_000
         var runs = PeerRuns()
+        // It founds the new cluster. Otherwise it would wait to hear from the old nodes, once a snapshot has named them.
+        runs.isComplete = true
         for member in known.map(\.member) where member.node != node {
             runs.add(member, RunMark(run: last, token: 0))
             runs.retire(member)
