@@ -11,6 +11,7 @@ from ledger import ClosedLines, Episode, Strike, Targets, missing_faults
 AWAY = Strike(10, 40, "restart", [1], ["stopped"], ends_process=True)
 CUT = Strike(20, 30, "cut-off", [2], ["isolated"])
 DRAIN = Strike(10, 40, "drain", [1], [])
+SCRUB = Strike(10, 40, "scrub", [1], [])
 REFUSAL = Write(21, 21.01, False, 2)
 WAIT = Write(21, 23, True, 2)
 
@@ -44,6 +45,10 @@ STOPPED = incident("stopped", [1], 10)
         (Episode([DRAIN, CUT], [Write(21, 27, True, 1), Write(31, 37, True, 1)], [incident()]), []),
         (Episode([DRAIN, CUT], [Write(11, 17, True, 1)], [incident()]), ["drain"]),
         (Episode([DRAIN], [WAIT], []), []),
+        (Episode([SCRUB], [WAIT], []), ["scrub"]),
+        (Episode([SCRUB], [WAIT], [], queueing_seconds=1), []),
+        (Episode([SCRUB], [REFUSAL], [], queueing_seconds=1), ["scrub"]),
+        (Episode([CUT], [WAIT], [], queueing_seconds=1), ["cut-off"]),
     ],
 )
 def test_a_fault_that_clients_felt_needs_an_incident(episode, missing):

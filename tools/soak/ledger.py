@@ -47,6 +47,8 @@ class Episode:
     stalls: Sequence[Span] = ()
     # An operator's commands, which may end SQL sessions without any fault.
     commands: Sequence[Span] = ()
+    # How long a small write may wait behind the round's large ones, without any fault.
+    queueing_seconds: float = 0
 
     def detected(self, incident: Any) -> float:
         return datetime.fromisoformat(incident["detected"]).timestamp() - self.epoch
@@ -62,6 +64,9 @@ class Episode:
 
     def victims(self, strike: Strike) -> list[Write]:
         felt = [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
+        if not strike.causes:
+            longest = FELT_SECONDS + self.queueing_seconds
+            felt = [write for write in felt if write.seconds >= longest or not write.is_acknowledged]
         return [write for write in felt if strike.name != "drain" or write.seconds >= HANDOVER_SECONDS]
 
     def _has_suffered(self, write: Write) -> bool:

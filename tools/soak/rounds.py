@@ -182,7 +182,8 @@ class Rounds:
         with self._reporting():
             strikes = sorted(self._strikes, key=lambda strike: strike.began)
             planned: list[Span] = [strike for strike in strikes if FAULTS[strike.name].is_command]
-            self._report(*self._review.check(strikes, [Span(began, time.monotonic())] if operator else planned))
+            commands = [Span(began, time.monotonic())] if operator else planned
+            self._report(*self._review.check(strikes, commands, scale.queueing_seconds if scale else 0))
         with self._reporting():
             self._report(*self._audit.check(node, scene.fault.destroys))
         with self._reporting():
