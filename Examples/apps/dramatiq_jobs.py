@@ -17,3 +17,6 @@ worker.start()
 ledger.produce(work.send)
 ledger.settle()
 worker.stop()
+ledger.note_held(
+    lambda: [dramatiq.Message.decode(each).args[0] for each in broker.client.hvals("dramatiq:default.msgs")]
+)

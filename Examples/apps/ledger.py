@@ -10,6 +10,7 @@ import signal
 import socket
 import subprocess
 import time
+from collections.abc import Callable, Iterable
 
 PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
 URL = "redis://kintsugi:6379"
@@ -67,6 +68,18 @@ def settle(seconds=30):
     deadline = time.time() + seconds
     while waiting() and time.time() < deadline:
         time.sleep(0.1)
+
+
+def note_held(read: Callable[[], Iterable[str]]) -> None:
+    """Notes the jobs that the server still has for a later worker. A node may die while they are read."""
+    for _ in range(10):
+        try:
+            for job in read():
+                note("held", job)
+            return
+        except Exception as error:
+            note("error", type(error).__name__)
+            time.sleep(1)
 
 
 def waiting():

@@ -23,5 +23,7 @@ if __name__ == "__main__":
         Worker([queue], connection=connection, worker_ttl=20, maintenance_interval=10).work(logging_level="ERROR")
     else:
         with ledger.worker(sys.executable, "rq_jobs.py", "worker"):
-            ledger.produce(lambda job: queue.enqueue("rq_jobs.work", job, retry=Retry(max=3)))
+            ledger.produce(lambda job: queue.enqueue("rq_jobs.work", job, job_id=job, retry=Retry(max=3)))
             ledger.settle(100)
+        places = (queue.started_job_registry, queue.intermediate_queue, queue)
+        ledger.note_held(lambda: [job for place in places for job in place.get_job_ids()])

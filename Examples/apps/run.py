@@ -42,7 +42,7 @@ APPS = {
 # By the ends of the programs' names.
 LANGUAGES = {"py": sys.executable, "rb": "ruby", "php": "php"}
 # These lose what is in transit to a client when its server dies; see docs/reference/compatibility.md.
-MAY_LOSE: tuple[str, ...] = ("Celery", "Huey", "Sidekiq", "python-socketio", "publish/subscribe")
+MAY_LOSE: tuple[str, ...] = ("Celery", "Huey", "Sidekiq", "Channels", "python-socketio", "publish/subscribe")
 
 
 class Cluster:
@@ -90,7 +90,8 @@ def judge(path):
                 times[event][job].append(float(at))
     begun, acknowledged, done = times["begun"], times["acknowledged"], times["done"]
     waits = [max(*acknowledged[job], min(done[job])) - min(begun[job]) for job in acknowledged if job in done]
-    return (len(acknowledged), sum(map(len, times["error"].values())), sum(job not in done for job in acknowledged),
+    lost = acknowledged.keys() - done.keys() - times["held"].keys()
+    return (len(acknowledged), sum(map(len, times["error"].values())), len(lost),
             sum(len(each) > 1 for each in done.values()), max(waits, default=0))
 
 
