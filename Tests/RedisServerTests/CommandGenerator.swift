@@ -133,6 +133,8 @@ struct CommandGenerator {
             if self.chance(3), words.count > 1 { words[1 + self.below(words.count - 1)] = self.nonsense() }
         }
         self.defuse(name, &words)
+        // Only Redis takes a stream ID after a space. Here that would change what the commands in stored logs have done.
+        if name.hasPrefix("X") { words = words.map { $0 == Array(" 5".utf8) ? Array("5 ".utf8) : $0 } }
         if self.chance(30) { words[0] = words[0].map { self.chance(50) ? Self.flipped($0) : $0 } }
         var requests = [Request(words: words, isInline: self.chance(3))]
         self.track(name, words)
