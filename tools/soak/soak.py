@@ -72,7 +72,8 @@ def parse_arguments() -> argparse.Namespace:
     options.faults = options.faults or list(FAULTS)
     if options.commands and all(FAULTS[fault].is_command for fault in options.faults):
         parser.error("these faults are commands themselves")
-    if "rewind" in options.commands and all(name == "hung-backup" or FAULTS[name].is_command for name in options.faults):
+    beside_commands = {fault for fault in options.faults if not FAULTS[fault].is_command}
+    if "rewind" in options.commands and beside_commands == {"hung-backup"}:
         parser.error("hung-backup replaces the schedule that rewind needs")
     if "cache" not in options.kinds:
         parser.error("--kinds has to include cache")
