@@ -135,6 +135,8 @@ struct CommandGenerator {
         self.defuse(name, &words)
         // Only Redis takes a stream ID after a space. Here that would change what the commands in stored logs have done.
         if name.hasPrefix("X") { words = words.map { $0 == Array(" 5".utf8) ? Array("5 ".utf8) : $0 } }
+        // Each server would take the ID from its own clock.
+        if name == "XADD" { words = words.map { $0 == Array("*".utf8) ? Array("5-*".utf8) : $0 } }
         if self.chance(30) { words[0] = words[0].map { self.chance(50) ? Self.flipped($0) : $0 } }
         var requests = [Request(words: words, isInline: self.chance(3))]
         self.track(name, words)
