@@ -349,6 +349,16 @@ import Testing
         #expect(count > 100, "only \(count) descriptors are allowed")
     }
 
+    @Test(arguments: ["NOSUCH", "CLIENT"])
+    func anUnknownCommandIsListedAsNone(name: String) throws {
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let (a, b) = (try server.connect(), try server.connect())
+        _ = try b.ask("PING")
+        _ = try b.ask(name, "NOSUCH")
+        #expect(try a.ask("CLIENT", "LIST").contains("cmd=NULL"))
+    }
+
     @Test func clientsAreListedAndKilled() throws {
         let server = try TestServer()
         defer { try? server.stop() }

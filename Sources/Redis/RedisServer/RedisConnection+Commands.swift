@@ -190,6 +190,7 @@ extension RedisConnection {
 
     /// As Redis composes it: all arguments together give at most 128 bytes and their quotes.
     func unknown(_ arguments: RedisArguments) {
+        self.lastCommand = "NULL"
         if arguments.isWord(0, "post") || arguments.isWord(0, "host:") { return self.endWebRequest() }
         var quoted: [UInt8] = []
         var at = 1
@@ -214,6 +215,7 @@ extension RedisConnection {
     }
 
     func unknownSubcommand(of spec: CommandSpec, _ arguments: RedisArguments) {
+        self.lastCommand = "NULL"
         self.state.transaction?.isBroken = true
         self.answer {
             $0.error(
