@@ -45,6 +45,7 @@ STOPPED = incident("stopped", [1], 10)
         (Episode([DRAIN, CUT], [Write(21, 27, True, 1), Write(31, 37, True, 1)], [incident()]), []),
         (Episode([DRAIN, CUT], [Write(11, 17, True, 1)], [incident()]), ["drain"]),
         (Episode([DRAIN], [WAIT], []), []),
+        (Episode([DRAIN], [Write(11, 17, True, 1)], [], queueing_seconds=30), ["drain"]),
         (Episode([SCRUB], [WAIT], []), ["scrub"]),
         (Episode([SCRUB], [WAIT], [], queueing_seconds=1), []),
         (Episode([SCRUB], [REFUSAL], [], queueing_seconds=1), ["scrub"]),

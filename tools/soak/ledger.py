@@ -64,10 +64,13 @@ class Episode:
 
     def victims(self, strike: Strike) -> list[Write]:
         felt = [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
-        if not strike.causes:
-            longest = FELT_SECONDS + self.queueing_seconds
-            felt = [write for write in felt if write.seconds >= longest or not write.is_acknowledged]
-        return [write for write in felt if strike.name != "drain" or write.seconds >= HANDOVER_SECONDS]
+        if strike.name == "drain":
+            return [write for write in felt if write.seconds >= HANDOVER_SECONDS]
+        if strike.causes:
+            return felt
+        # D leaves out waits for chunks, and no node sees a request that is still queued on its link.
+        longest = FELT_SECONDS + self.queueing_seconds
+        return [write for write in felt if write.seconds >= longest or not write.is_acknowledged]
 
     def _has_suffered(self, write: Write) -> bool:
         if write.seconds >= FELT_SECONDS:
