@@ -249,7 +249,7 @@ struct ClusterTests {
         node.arguments = command.split(separator: 0).dropFirst().map { String(decoding: $0, as: UTF8.self) }
         node.standardOutput = FileHandle.nullDevice
         node.standardError = log
-        try node.run()
+        try node.start()
         defer { if node.isRunning { Glibc.kill(node.processIdentifier, SIGKILL) } }
         try until("a write") { try Program.redisCLI(cluster.port(1), "set", "a", "1") == "OK" }
         node.terminate()

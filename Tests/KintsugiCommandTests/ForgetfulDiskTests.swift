@@ -13,7 +13,7 @@ struct ForgetfulDiskTests {
             self.process.executableURL = URL(fileURLWithPath: Program.kintsugi)
             self.process.arguments = ["serve", "--dir", "\(cluster.path)/\(node)"]
             (self.process.standardOutput, self.process.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
-            try self.process.run()
+            try self.process.start()
         }
 
         deinit {

@@ -37,7 +37,7 @@ struct InSyncTests {
         writer.arguments = ["-c", Self.writer, "\(cluster.port(survivor))", "2", "\(number)"]
         let output = Pipe()
         writer.standardOutput = output
-        try writer.run()
+        try writer.start()
         #expect(output.fileHandleForReading.readData(ofLength: 6) == Data("ready\n".utf8))
         try cluster.kill(primary)
         writer.waitUntilExit()

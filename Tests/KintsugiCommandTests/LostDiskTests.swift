@@ -195,7 +195,7 @@ struct TwinTests {
             _ = FileManager.default.createFile(atPath: log, contents: nil)
             twin.standardError = FileHandle(forWritingAtPath: log)
             twin.standardOutput = FileHandle.nullDevice
-            try twin.run()
+            try twin.start()
             twins.append(twin)
             try until("the refusal") {
                 try String(contentsOfFile: log, encoding: .utf8).contains("another process runs as this node")

@@ -123,7 +123,7 @@ final class NetworkCluster {
         process.standardOutput = handle
         process.standardError = handle
         process.standardInput = FileHandle.nullDevice
-        try process.run()
+        try process.start()
         try? handle?.close()
         self.processes[node] = process
     }

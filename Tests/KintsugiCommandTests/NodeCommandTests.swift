@@ -39,7 +39,7 @@ struct NodeCommandTests {
         _ = FileManager.default.createFile(atPath: log, contents: nil)
         process.standardError = FileHandle(forWritingAtPath: log)
         process.standardOutput = FileHandle.nullDevice
-        try process.run()
+        try process.start()
         return process
     }
 

@@ -39,7 +39,7 @@ struct PrimaryBackupTests {
         writer.arguments = ["-c", Self.writers, "\(round)"] + (1...3).map { "\(cluster.port($0))" }
         let output = Pipe()
         writer.standardOutput = output
-        try writer.run()
+        try writer.start()
         #expect(output.fileHandleForReading.readData(ofLength: 6) == Data("ready\n".utf8))
         for node in 1...3 { Glibc.kill(try #require(cluster.pids[node]), SIGKILL) }
         let keys = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
@@ -112,7 +112,7 @@ struct PrimaryBackupTests {
         second.executableURL = URL(fileURLWithPath: Program.kintsugi)
         second.arguments = ["serve", "--dir", "\(cluster.path)/\(backups[1])"]
         (second.standardOutput, second.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
-        try second.run()
+        try second.start()
         defer {
             Glibc.kill(second.processIdentifier, SIGKILL)
             second.waitUntilExit()
@@ -174,7 +174,7 @@ struct PrimaryBackupTests {
         writer.arguments = ["-c", Self.counters] + (1...3).map { "\(cluster.port($0))" }
         let output = Pipe()
         writer.standardOutput = output
-        try writer.run()
+        try writer.start()
         #expect(output.fileHandleForReading.readData(ofLength: 6) == Data("ready\n".utf8))
         for strategy in ["consensus", "primary-backup", "consensus", "in-sync", "primary-backup", "in-sync"] {
             let outcome = try space("alter", "carts", "--strategy", strategy)

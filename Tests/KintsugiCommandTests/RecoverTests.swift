@@ -28,7 +28,7 @@ struct RecoverTests {
         node.arguments = ["serve", "--dir", new, "--node", "2"]
         node.standardOutput = FileHandle.nullDevice
         node.standardError = FileHandle.nullDevice
-        try node.run()
+        try node.start()
         defer {
             node.terminate()
             node.waitUntilExit()

@@ -180,7 +180,7 @@ struct RefusalTests {
             node.arguments = ["serve", "--dir", data] + any + flags
             node.standardOutput = FileHandle(forWritingAtPath: output)
             node.standardError = FileHandle.nullDevice
-            try node.run()
+            try node.start()
             defer {
                 node.terminate()
                 node.waitUntilExit()

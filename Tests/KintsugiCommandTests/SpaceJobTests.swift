@@ -75,7 +75,7 @@ struct SpaceJobTests {
         let (input, output) = (Pipe(), Pipe())
         client.standardInput = input
         client.standardOutput = output
-        try client.run()
+        try client.start()
         #expect(output.fileHandleForReading.readData(ofLength: 6) == Data("ready\n".utf8))
         usleep(200_000)
         try cluster.kill(killed)
