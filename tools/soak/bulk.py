@@ -207,12 +207,15 @@ class Bulk:
     def _keep_caches(self, count: int) -> dict[str, Any]:
         names = [f"tenant-{number}" for number in range(count)]
         spaces = self._cluster.spaces()
-        for name in names:
-            if name not in spaces:
-                self._cluster.insist("space", "create", name, "--kind", "cache", "--strategy", self._strategy)
-        for name in spaces:
-            if name.startswith("tenant-") and name not in names:
-                self._cluster.insist("space", "drop", name, "--yes")
+        settings = ["KIND", "cache", "STRATEGY", self._strategy]
+        requests = [["CREATE", name, *settings] for name in names if name not in spaces]
+        requests += [["DROP", name] for name in spaces if name.startswith("tenant-") and name not in names]
+        # Starting a command for each would take minutes.
+        with connect_cache(self._cluster.running[0], 0, READ_SECONDS) as admin, ThreadPoolExecutor(4) as pool:
+            try:
+                list(pool.map(lambda words: admin.execute_command("KINTSUGI", "SPACE", *words), requests))
+            except redis.RedisError as error:
+                raise Failure(f"a cache cannot be created or dropped: {error}") from None
         eventually("the new caches", self._cluster.is_up)
         spaces = self._cluster.spaces()
         self._caches = [spaces[name] for name in names]
