@@ -112,6 +112,10 @@ class Rounds:
     def _draw_command(self, fault: str) -> str | None:
         is_wanted = self._random.random() < 1 / 3 or self.commands.due()
         command = self.commands.draw(self._random) if self._options.commands and is_wanted else None
+        # Copying every space takes minutes once they have grown. Such commands repeat only after the pairs.
+        is_covering = self._options.all_pairs and self.faults.due()
+        if command and is_covering and not self.commands.due() and issubclass(COMMANDS[command], Backup):
+            return None
         # Both set the cluster's only schedule.
         return None if (fault, command) == ("hung-backup", "rewind") else command
 
