@@ -154,9 +154,13 @@ class Flood:
         for space in self.items:
             space.write(1, self.items[space])
             self.items[space] += 1
-        time.sleep(6)
-        first, *others = (snapshot_digests(self.pages.cluster, node) for node in NODES)
-        return bool(first) and all(other == first for other in others)
+        # A large snapshot is written slowly, and may appear during a comparison. Another write would start the next one.
+        for _ in range(3):
+            time.sleep(6)
+            first, *others = (snapshot_digests(self.pages.cluster, node) for node in NODES)
+            if first and all(other == first for other in others):
+                return True
+        return False
 
     def check_divergences(self) -> None:
         """A diverged replica is repaired, so the final digests would not show it."""
