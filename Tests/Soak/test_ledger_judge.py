@@ -23,6 +23,7 @@ def incident(cause="isolated", nodes=(2,), second=20, **fields):
 
 
 STOPPED = incident("stopped", [1], 10)
+CONGESTED = incident("no answer", second=12, kind="network", repair_ms=3500)
 
 
 @pytest.mark.parametrize(
@@ -46,6 +47,10 @@ STOPPED = incident("stopped", [1], 10)
         (Episode([DRAIN, CUT], [Write(11, 17, True, 1)], [incident()]), ["drain"]),
         (Episode([DRAIN], [WAIT], []), []),
         (Episode([DRAIN], [Write(11, 17, True, 1)], [], queueing_seconds=30), ["drain"]),
+        (Episode([DRAIN], [Write(11, 17, True, 1)], [CONGESTED], narrowed=2), []),
+        (Episode([DRAIN], [Write(11, 17, True, 1)], [CONGESTED], narrowed=3), ["drain"]),
+        (Episode([DRAIN], [Write(16, 22, True, 1)], [CONGESTED], narrowed=2), ["drain"]),
+        (Episode([AWAY], [Write(11, 17, True, 1)], [CONGESTED], narrowed=2), ["restart"]),
         (Episode([SCRUB], [WAIT], []), ["scrub"]),
         (Episode([SCRUB], [WAIT], [], queueing_seconds=1), []),
         (Episode([SCRUB], [REFUSAL], [], queueing_seconds=1), ["scrub"]),

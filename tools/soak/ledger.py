@@ -49,6 +49,8 @@ class Episode:
     commands: Sequence[Span] = ()
     # How long a small write may wait behind the round's large ones, without any fault.
     queueing_seconds: float = 0
+    # The node whose link is narrow. Large writes can congest it until the node stops answering.
+    narrowed: int | None = None
 
     def detected(self, incident: Any) -> float:
         return datetime.fromisoformat(incident["detected"]).timestamp() - self.epoch
@@ -64,13 +66,20 @@ class Episode:
 
     def victims(self, strike: Strike) -> list[Write]:
         felt = [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
-        if strike.name == "drain":
-            return [write for write in felt if write.seconds >= HANDOVER_SECONDS]
         if strike.causes:
             return felt
+        felt = [write for write in felt if not any(map(write.overlaps, self._congestions()))]
+        if strike.name == "drain":
+            return [write for write in felt if write.seconds >= HANDOVER_SECONDS]
         # D leaves out waits for chunks, and no node sees a request that is still queued on its link.
         longest = FELT_SECONDS + self.queueing_seconds
         return [write for write in felt if write.seconds >= longest or not write.is_acknowledged]
+
+    def _congestions(self) -> Iterator[Span]:
+        """As the ledger has recorded them."""
+        for incident in self.incidents:
+            if self.narrowed in nodes_of(incident) and incident["kind"] == "network" and incident["repair_ms"]:
+                yield Span(self.detected(incident), self.detected(incident) + incident["repair_ms"] / 1000)
 
     def _has_suffered(self, write: Write) -> bool:
         if write.seconds >= FELT_SECONDS:

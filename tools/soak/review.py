@@ -26,7 +26,13 @@ class Review:
         self._known: set[int] = set()
         self._judged_samples = 0
 
-    def check(self, strikes: Sequence[Strike], commands: Sequence[Span], queueing_seconds: float = 0) -> list[Finding]:
+    def check(
+        self,
+        strikes: Sequence[Strike],
+        commands: Sequence[Span],
+        queueing_seconds: float = 0,
+        narrowed: int | None = None,
+    ) -> list[Finding]:
         """Once the cluster has recovered."""
         began = time.monotonic()
         since = strikes[0].began if strikes else began
@@ -39,7 +45,7 @@ class Review:
             ledger = self._cluster.ask("incidents")["incidents"]
             new = [incident for incident in ledger if incident["id"] not in self._known]
             epoch = time.time() - time.monotonic()
-            episode = Episode(strikes, writes, new, epoch, self._watch.stalls, commands, queueing_seconds)
+            episode = Episode(strikes, writes, new, epoch, self._watch.stalls, commands, queueing_seconds, narrowed)
             missing = list(missing_faults(episode))
             is_settled = not missing and all(incident["state"] == "closed" for incident in new)
             if is_settled or self._watch.seconds_awake(began) > SETTLING_SECONDS:

@@ -187,7 +187,8 @@ class Rounds:
             strikes = sorted(self._strikes, key=lambda strike: strike.began)
             planned: list[Span] = [strike for strike in strikes if FAULTS[strike.name].is_command]
             commands = [Span(began, time.monotonic())] if operator else planned
-            self._report(*self._review.check(strikes, commands, scale.queueing_seconds if scale else 0))
+            queueing_seconds, narrowed = (scale.queueing_seconds, node) if scale else (0, None)
+            self._report(*self._review.check(strikes, commands, queueing_seconds, narrowed))
         with self._reporting():
             self._report(*self._audit.check(node, scene.fault.destroys))
         with self._reporting():
