@@ -29,10 +29,18 @@ var missed =
     ? CoverageMark.allCases.filter { !aimed.contains($0) } : []
 var failed = 0
 var traceHash: UInt64 = 0
-for _ in 0..<runs {
-    do {
+// Runs use all processors, and are reported in order. So many are started ahead that a long one leaves none idle.
+let lookahead: UInt = 64
+var started: [(token: String, task: Task<Result<SimulationReport, SimulationFailure>, Never>)] = []
+for reported in 0..<runs {
+    while started.count < min(lookahead, runs - reported) {
         let run = draws ? options.drawing(drawn) : options
-        let report = try World.run(run)
+        started.append((run.token, Task.detached { Result { () throws(SimulationFailure) in try World.run(run) } }))
+        options.seed &+= 1
+    }
+    let run = started.removeFirst()
+    do {
+        let report = try await run.task.value.get()
         traceHash = (traceHash &* 31) ^ report.traceHash
         missed.removeAll(where: report.marks.contains)
         if printsMarks {
@@ -43,7 +51,6 @@ for _ in 0..<runs {
         print(runs == 1 ? error.description : "\(error.token): \(error.invariant): \(error.detail)")
     }
     fflush(nil)
-    options.seed &+= 1
 }
 print("\(failed) of \(runs) runs failed; trace hash \(String(traceHash, radix: 16))")
 for mark in missed { print("no run reached \(mark)") }
