@@ -49,3 +49,17 @@ def test_reads_and_logins_pass_an_index_until_its_transaction_ends(space, ending
         return False
 
     assert any(passes() for _ in range(6))
+
+
+@pytest.mark.long
+def test_a_primary_with_backups_acknowledges_no_commit_beyond_max_lag(cluster):
+    space = Space(cluster, "clicks", "--strategy", "primary-backup", "--min-copies", "2", "--max-lag", "1000,1mb,1s")
+    space.run("create table click (body text)")
+    a, b, c = space.roles()
+    with closing(space.connect(a)) as writer:
+        with space.without_wal(a, b, c):
+            writer.execute("insert into click values ('within the bound')")
+            writer.pgconn.send_query(b"insert into click select repeat('x', 1000) from generate_series(1, 2000)")
+            eventually("the commit", lambda: space.run_directly(a, "select count(*) from click") == [2001])
+            assert select.select([writer], [], [], 1)[0] == []
+        assert writer.pgconn.get_result().command_status == b"INSERT 0 2000"

@@ -80,6 +80,7 @@ def lost(count, bound, **fields):
         (lost(None, 9), [lost(10, 10)], "writes_lost of cache [0, 9] -> [10, 10]", True),
         (lost(4, 4), [lost(None, 4)], "writes_lost of cache [4, 4] -> [0, 4]", True),
         (lost(4, 4), [lost(0, 0)], "writes_lost of cache [4, 4] -> [0, 0]", True),
+        (lost(None, 9, wal_bytes_lost_max=8), [lost(1, 1, wal_bytes_lost=9, wal_bytes_lost_max=8)], None, False),
         (
             lost(1, 1, wal_bytes_lost=8),
             [lost(1, 1, wal_bytes_lost=9)],

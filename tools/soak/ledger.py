@@ -176,7 +176,9 @@ def _differences(old: Mapping[str, Any], new: Mapping[str, Any], ignored: set[st
 
 def _range(failover: Any, field: str) -> list[float]:
     count = failover.get(field)
-    return [0, failover.get(LOSSES[field], math.inf)] if count is None else [count, count]
+    # The count of WAL includes what no client has heard of, and its bound does not.
+    bound = math.inf if field == "wal_bytes_lost" else failover.get(LOSSES[field], math.inf)
+    return [0, bound] if count is None else [count, count]
 
 
 class Targets:
