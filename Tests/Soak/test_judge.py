@@ -12,6 +12,7 @@ from judge import (
     Write,
     admitted_losses,
     doubled,
+    is_copying_steadily,
     judge_account,
     judge_admission,
     judge_loss,
@@ -168,3 +169,19 @@ def test_time_at_the_faulty_node_or_between_writes_is_no_pause():
     assert not pauses(Write(0, 1, True, 1), Write(20, 21, True, 1))
     assert not pauses(Write(0, 1, False, 2), Write(1, 9, False, 3), Write(9, 17, True, 3))
     assert not pauses(Write(0, 1, False, 2), Write(1, 9, False, 3), Write(9, 9.1, True, 1))
+
+
+@pytest.mark.parametrize(
+    ("sizes", "is_steady"),
+    [
+        (["900 KiB", "1.2 MiB", "2.0 MiB", "2.0 MiB", "4.5 MiB"], True),
+        (["1.2 MiB", "2.0 MiB", "4.5 MiB"], False),
+        (["1.0 MiB", "3.0 MiB", "2.0 MiB", "4.0 MiB", "5.0 MiB"], False),
+        (["1.0 MiB", "2.0 MiB", "3.0 MiB", "3.0 MiB", "3.0 MiB"], False),
+        (["1.0 MiB", "2.0 MiB", None, "4.0 MiB", "5.0 MiB"], False),
+    ],
+)
+def test_a_copy_is_steady_unless_it_stands_or_begins_again(sizes, is_steady):
+    texts = [f"Node 2 is receiving a copy: {size} of about 30.1 MiB." if size else "Degraded" for size in sizes]
+    samples = [Sample(10 * place, 10 * place, 1, text, []) for place, text in enumerate(texts)]
+    assert is_copying_steadily(samples, 40) == is_steady

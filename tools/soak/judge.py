@@ -226,3 +226,15 @@ def doubled(items: Sequence[str]) -> set[str]:
 
 def _some(items: Collection[str]) -> str:
     return " ".join(sorted(items)[:5])
+
+
+def is_copying_steadily(samples: Sequence[Sample], seconds: float) -> bool:
+    """Whether a node has received a copy for so long, which has never begun again, and has grown in both halves."""
+    sizes: list[float] = []
+    for sample in reversed([each for each in samples if each.status]):
+        if not (copy := re.search(r"is receiving a copy: ([\d.]+) ([KMG])iB", sample.status)):
+            break
+        sizes.insert(0, float(copy[1]) * 1024 ** "KMG".index(copy[2]))
+        if samples[-1].began - sample.began >= seconds:
+            return sizes == sorted(sizes) and sizes[0] < sizes[len(sizes) // 2] < sizes[-1]
+    return False

@@ -24,6 +24,7 @@ from judge import (
     History,
     Span,
     Write,
+    is_copying_steadily,
     judge_account,
     judge_pauses,
 )
@@ -291,7 +292,7 @@ class Rounds:
         began = time.monotonic()
         with self._reporting():
             self._await_clients()
-            self._await(lambda: self._ill_health(began), pause=0.7)
+            self._await(lambda: self._ill_health(began, widen_links), pause=0.7)
             self._await(lambda: "" if self._cluster.is_up() else "a node is not up")
             say(f"healthy after {time.monotonic() - began:.0f} s")
             return
@@ -302,11 +303,14 @@ class Rounds:
         self._cluster.start(*NODES)
         self._await_clients()
 
-    def _ill_health(self, since: float) -> str:
+    def _ill_health(self, since: float, widen_links: Callable[[], None]) -> str:
         if self._watch.is_healthy(since):
             return ""
         if any("kintsugi quarantine list" in sample.status for sample in self._watch.samples[-1:]):
             self._audit.empty_quarantine()
+        # Even an empty PostgreSQL takes over ten minutes to clone through the narrowest link, beside the clients.
+        if is_copying_steadily(self._watch.samples, self._options.patience / 2):
+            widen_links()
         self._watch.hurry()
         return "the cluster is not Healthy"
 
