@@ -11,9 +11,13 @@ import Testing
     private static func reply(
         _ machine: CatalogMachine, _ change: NodeRegister.Change, madeOf version: UInt64
     ) -> String? {
+        Self.reply(machine, to: .changeNodes(change, madeOf: version))
+    }
+
+    @discardableResult
+    private static func reply(_ machine: CatalogMachine, to command: CatalogCommand) -> String? {
         var call = Call()
-        let command = CatalogCommand.changeNodes(change, madeOf: version).encoded()
-        _ = command.withUnsafeBytes { machine.apply($0, &call) }
+        _ = command.encoded().withUnsafeBytes { machine.apply($0, &call) }
         return CatalogCommand.refusal(in: call.reply)?.description
     }
 
@@ -32,6 +36,27 @@ import Testing
         #expect(catalog.register.isLeaving(NodeID(4)) && !catalog.register.wants(NodeID(4)))
         #expect(Self.reply(catalog, .forget(Self.member(4)), madeOf: 2) == nil)
         #expect(catalog.register.nodes.map(\.node.rawValue) == [1, 2, 3] && catalog.retired == [Self.member(4)])
+    }
+
+    @Test(arguments: [8, 9] as [UInt16]) func noSpaceIsFoundedOnDisksThatHaveLeft(version: UInt16) {
+        let catalog = Self.catalog(1, 2, 3)
+        Self.reply(catalog, to: .raise(to: version))
+        func creates(_ name: String, third: MemberID) -> Bool {
+            let members = [Self.member(1), Self.member(2), third]
+            Self.reply(catalog, to: .create(SpaceTable.Wish(name: name, kind: .cache, members: members)))
+            return catalog.spaces[name] != nil
+        }
+        let isOld = version == 8
+        #expect(Self.reply(catalog, .remove(NodeID(3)), madeOf: 0) == nil)
+        #expect(Self.reply(catalog, .forget(Self.member(3)), madeOf: 1) == nil)
+        #expect(creates("removed", third: Self.member(3)) == isOld)
+        #expect(Self.reply(catalog, .add(Self.member(3, 2), address: "h:3"), madeOf: 2) == nil)
+        #expect(creates("succeeded", third: Self.member(3)) == isOld)
+        #expect(creates("current", third: Self.member(3, 2)))
+        Self.reply(catalog, to: .retire(Self.member(1)))
+        #expect(creates("one-given-up", third: Self.member(3, 2)))
+        Self.reply(catalog, to: .retire(Self.member(2)))
+        #expect(creates("no-majority", third: Self.member(3, 2)) == isOld)
     }
 
     /// Each of the two would leave enough nodes; both together would not.

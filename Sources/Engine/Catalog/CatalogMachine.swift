@@ -236,6 +236,19 @@ package final class CatalogMachine: StateMachine, DigestedState {
         }
     }
 
+    /// The node that asks for a space names its founders, and may be far behind. Without a majority of them, the space
+    /// would never serve. One retired disk alone proves nothing: a disk that `space recover` gave up keeps its vote.
+    private func checkFounders(_ members: [MemberID]) throws(CatalogRefusal) {
+        let gone = members.filter(self.retired.contains)
+        let hasRemovedNode = gone.contains { member in
+            // Another node may have joined under its number.
+            self.register[member.node].map { !self.retired.contains($0.member) } ?? true
+        }
+        if hasRemovedNode || 2 * gone.count > members.count {
+            throw CatalogRefusal("the cluster's nodes have changed meanwhile: try again")
+        }
+    }
+
     private func changeSpaces(_ opcode: CatalogCommand.Opcode, _ reader: inout FieldReader) throws(CatalogRefusal)
         -> Space
     {
@@ -244,6 +257,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         if opcode == .create || opcode == .stage, var wish = reader.wish() {
             if opcode == .stage { wish.replaces = reader.text() ?? "" }
             if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
+            if self.version >= Feature.currentFounders.version { try self.checkFounders(wish.members) }
             space = try spaces.create(wish, version: self.version, layout: self.layout)
             for part in spaces.parts(of: space) where part.strategy.isAppointed {
                 self.records[part.group.id] = GroupRecord(

@@ -72,6 +72,8 @@ package enum Feature: Sendable {
     case rankedWitnesses
     /// The ledger takes facts, and keeps each space's availability.
     case ledgerFacts
+    /// A space is not founded on disks that have left the cluster.
+    case currentFounders
 
     /// The protocol version that introduced it.
     @inlinable
@@ -91,7 +93,7 @@ package enum Feature: Sendable {
             .postgresRoles, .readLeases, .mountFeed, .agreeingFiles:
             8
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
-            .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts:
+            .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
         }
     }
