@@ -72,6 +72,7 @@ help:
 	@echo "  newer-postgres  space upgrade and failover slots, with PostgreSQL 18 from conda-forge or in NEWER_POSTGRES=DIR"
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
+	@echo "  sweeps-1 to -3  the simulator's tests with all their seeds"
 	@echo "  seeds           simulate 3,000 fresh seeds with drawn options (SEED, COUNT)"
 	@echo "  differential    compare the replies to 1,000,000 random requests with redis-server (SEED)"
 	@echo "  fuzz            fuzz each parser for 5 minutes (FUZZ_SECONDS, FUZZ_SEED, ONLY=Suite)"
@@ -272,9 +273,9 @@ stage-simulation: stage-test-build
 	@$(STAGES) $(LOGS) run --idle simulation $(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)'
 
 SLOW_STAGES := slow-backups slow-postgres slow-mounts slow-scripts
-LONG_STAGES := $(SLOW_STAGES) newer-postgres simulation seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
+SWEEP_STAGES := sweeps-1 sweeps-2 sweeps-3
+LONG_STAGES := $(SLOW_STAGES) $(SWEEP_STAGES) newer-postgres seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
 	eviction zones $(foreach soak,kills soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
-long-simulation: export SIMULATION_SEEDS = all
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
 	@$(STAGES) $(LOGS) run $* $(SUBMAKE) $*
@@ -306,6 +307,14 @@ coverage: $(PYTHON)
 
 simulation: tested-build
 	$(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)$(ONLY:%=.*(%))'
+
+# The same with all seeds, in parts by the suites' initials.
+.PHONY: $(SWEEP_STAGES)
+sweeps-1: INITIALS = A-C
+sweeps-2: INITIALS = D-P
+sweeps-3: INITIALS = ^A-P
+$(SWEEP_STAGES): tested-build
+	SIMULATION_SEEDS=all $(TESTED)/$(TEST_RUNNER) --filter '$(SIMULATOR_SUITES)[$(INITIALS)]'
 
 seeds:
 	@tools/setup.sh build
