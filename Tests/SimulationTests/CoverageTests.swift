@@ -35,6 +35,8 @@ struct CoverageTests {
         case .tailDamaged: "951040+strategy=primary-backup+workload=database+faults=deletions"
         case .writesLost: "950997+strategy=primary-backup+workload=reads+faults=ambushes"
         case .frozenBeforeLedger: "15+strategy=primary-backup+workload=quiet+faults=tails"
+        // `EntryVersionTests` has a script.
+        case .versionFromLog: nil
         // `HoleClusterTests` has a script for the first. No test reaches the other.
         case .holesUnrecoverable, .streamEndsUnderConsensus: nil
         }

@@ -22,7 +22,7 @@ let wholeCampaign: UInt = 3000
 let aimed: Set<CoverageMark> = [
     .holesUnrecoverable, .entriesDiscarded, .batchCutForLog, .droppedWhileAway, .takeoverAfterRestoration,
     .outsiderAppoints,
-    .tailDamaged, .streamEndsUnderConsensus,
+    .tailDamaged, .streamEndsUnderConsensus, .versionFromLog,
 ]
 var missed =
     draws && options.reads == .quorum && runs >= wholeCampaign

@@ -96,6 +96,7 @@ extension NodeCore {
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
             self.effects.marks.reach(.entryAheadOfCatalog, if: !self.system.hasState)
+            self.table.learnVersion(fromLogOf: group)
             CommandsPayload.begin(limit: room.stateLimit, version: self.table.entryVersion, in: &payload)
             var writes = 0
             for at in 0..<count {

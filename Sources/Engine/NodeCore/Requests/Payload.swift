@@ -65,6 +65,19 @@ enum CommandsPayload {
         return (Int(clamping: limit), version)
     }
 
+    /// Of the last such entry after `index`, if there is one.
+    static func lastVersion(in log: Log, after index: LogIndex) -> UInt16? {
+        for at in stride(from: log.lastIndex, to: max(index, log.baseIndex), by: -1) where log.hole(at: at) == nil {
+            let entry = log.entry(at: at)
+            guard entry.kind == .commands else { continue }
+            return entry.payload.withUnsafeBytes { bytes in
+                var cursor = ByteCursor(bytes)
+                return Self.head(&cursor).version
+            }
+        }
+        return nil
+    }
+
     static func append(_ block: OriginBlock, to out: inout [UInt8]) {
         out.appendFields {
             $0.put(block.origin.rawValue)

@@ -13,6 +13,9 @@ package enum CoverageMark: UInt8, CaseIterable, Sendable {
 
     // Losses and the ledger.
     case tailCutOff, tailDamaged, writesLost, streamEndsUnderConsensus, frozenBeforeLedger
+
+    // Upgrades.
+    case versionFromLog
 }
 
 package struct CoverageMarks: Sendable {

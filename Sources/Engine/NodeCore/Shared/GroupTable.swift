@@ -40,8 +40,8 @@ package final class GroupTable {
     var catalogQuestion = CatalogQuestion.none
     /// Of the copies of the catalog that this run has given up. One that is made anew begins at the first version.
     private var earlierVersion: UInt16 = 0
-    /// The highest of the entries that this run has applied.
-    private var appliedVersion: UInt16 = 0
+    /// The highest of the entries that this run has applied, or found in a log that it leads.
+    private var seenVersion: UInt16 = 0
 
     init(_ roster: NodeRoster, recovered: [GroupID: RecoveredGroup]) {
         (self.configuration, self.turn, self.effects) = (roster.configuration, roster.turn, roster.effects)
@@ -96,10 +96,20 @@ package final class GroupTable {
     package var agreedVersion: UInt16 { max(self.catalog.version, self.earlierVersion) }
 
     /// For new entries. After a start, a space can be ahead of this node's copy of the catalog.
-    var entryVersion: UInt16 { max(self.agreedVersion, self.appliedVersion) }
+    var entryVersion: UInt16 { max(self.agreedVersion, self.seenVersion) }
 
     func willReplaceCatalog() { self.earlierVersion = self.agreedVersion }
-    func willApply(version: UInt16) { self.appliedVersion = max(self.appliedVersion, version) }
+    func willApply(version: UInt16) { self.seenVersion = max(self.seenVersion, version) }
+
+    /// A node can lead just after its start, when it has applied neither the space's log nor the catalog's.
+    func learnVersion(fromLogOf group: Group) {
+        guard self.entryVersion < self.configuration.version,
+            let version = CommandsPayload.lastVersion(in: group.replica.log, after: group.appliedIndex),
+            version > self.entryVersion
+        else { return }
+        self.effects.marks.reach(.versionFromLog)
+        self.seenVersion = version
+    }
 
     /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
     package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
