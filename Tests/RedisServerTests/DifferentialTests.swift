@@ -39,6 +39,12 @@ private struct Comparison {
         }
     }
 
+    /// Also documented: ZSCAN gives it in two notations.
+    private static func isSameLongScore(_ reference: [UInt8], _ ours: [UInt8]) -> Bool {
+        guard let score = Int64(String(decoding: reference, as: UTF8.self)).map({ Double($0) }) else { return false }
+        return abs(score) >= 1e17 && Double(String(decoding: ours, as: UTF8.self)) == score
+    }
+
     static func areEqual(_ request: [[UInt8]], _ reference: Reply, _ ours: Reply) -> Bool {
         self.areEqual(String(decoding: request[0], as: UTF8.self).lowercased(), request, reference, ours, queued: [])
     }
@@ -79,7 +85,9 @@ private struct Comparison {
             else { return reference.count == 2 && ours.count == 2 }
             return name == "sscan"
                 ? self.sorted(reference[1].elements) == self.sorted(ours[1].elements)
-                : self.sortedPairs(reference[1].elements) == self.sortedPairs(ours[1].elements)
+                : self.sortedPairs(reference[1].elements).elementsEqual(self.sortedPairs(ours[1].elements)) {
+                    $0 == $1 || name == "zscan" && $0[0] == $1[0] && self.isSameLongScore($0[1], $1[1])
+                }
         // So are the places where a walk over it stops. What a walk gives as a whole is compared after each chunk.
         case ("scan", .array(let reference), .array(let ours)):
             guard reference.count == 2, ours.count == 2, request.count > 1, request[1] == [0x30],
