@@ -83,7 +83,7 @@ help:
 	@echo "  alter           change a space's strategy 100 times under load, and count lost writes"
 	@echo "  leases          pause and cut off a leader that reads by lease 100 times, and look for stale reads (needs root)"
 	@echo "  pauses          meet idle and busy in-sync and primary-backup caches with each fault of one node (needs root)"
-	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (MIB=128)"
+	@echo "  eviction        write ten times max-memory to an evicting cache, through leader kills (STRATEGY, MIB=128)"
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
 	@echo "  ledger-soak     compare the ledger with 100 short faults under each strategy (STRATEGY, COUNT; needs root)"
@@ -379,7 +379,7 @@ postgres-soak-%: setup $(NEEDS_FAST) $(PYTHON)
 	$(POSTGRES_SOAK) --strategy $*
 
 eviction: $(NEEDS_FAST) $(PYTHON)
-	for strategy in consensus in-sync primary-backup; do \
+	for strategy in $(STRATEGIES); do \
 		$(HARNESS) Benchmarks/eviction.py flood --kintsugi '$(FAST_PROGRAM)' --strategy $$strategy \
 			--max-memory $(or $(MIB),128) $(if $(PORT),--base-port $(PORT)) || exit; \
 	done
