@@ -12,6 +12,9 @@ final class Ballast: WorldPart {
     static let rowBytes = 96 << 10
 
     private(set) var stage = Stage.filling
+    /// Nodes that have got a larger disk. A deletion does not shrink the database's file, so a disk can stay too full for
+    /// any growth, and its incident then rightly stays open.
+    private var enlarged: Set<Int> = []
 
     /// A transaction that began at this stage has committed.
     func committed(at stage: Stage) {
@@ -33,8 +36,10 @@ final class Ballast: WorldPart {
 
     /// Gives the disk its size, also after it was replaced, and tells the core how much of it is left.
     func measureRoom(of node: SimulatedNode) {
-        node.disk.capacity = Self.diskBytes
+        if self.stage == .done, node.core!.disks.room.isShort(for: .tables) { self.enlarged.insert(node.index) }
+        let total = Self.diskBytes * (self.enlarged.contains(node.index) ? 2 : 1)
+        node.disk.capacity = total
         guard self.options.bug != .fillsTheMargin else { return }
-        node.core!.disks.room = DiskRoom(free: node.disk.freeBytes, total: Self.diskBytes, wantedMargin: .max)
+        node.core!.disks.room = DiskRoom(free: node.disk.freeBytes, total: total, wantedMargin: .max)
     }
 }
