@@ -48,6 +48,55 @@ struct CoverageTests {
         #expect(try reaches(from: token, within: 300) { $0.marks.contains(mark) })
     }
 
+    /// Each with the mark of its bug's branch, or of the situation that the bug needed.
+    private static let regressions: [(CoverageMark, String)] = [
+        (.chunksOwedWhileCutOff, "774400503+nodes=5+strategy=primary-backup+ticks=400+workload=files+faults=nodes"),
+        (.copyDeleted, "9100000+nodes=4+strategy=in-sync+workload=placed"),
+        (.copyDeleted, "3+nodes=5+strategy=primary-backup+workload=placed"),
+        (.diskLost, "920833+strategy=in-sync+reads=lease+workload=files+faults=strategies"),
+        (.diskLost, "14+faults=disks"),
+        (.diskLost, "35+faults=disks"),
+        (.diskRestored, "553102215+nodes=4+strategy=in-sync+ticks=200+workload=placed+faults=rollbacks"),
+        (.diskRestored, "663000001+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
+        (.diskRestored, "663000020+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
+        (.diskRestored, "661300528+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
+        (.holesFilled, "992801872+workload=database+faults=rot,death-after-rot"),
+        (
+            .holesFilled,
+            "76+faults=none,power-cut=40,total-power-cut=5,slow-disk=10,journal-rot=30,death-after-rot,every=60"
+        ),
+        (.logClosed, "505021650359+strategy=primary-backup+workload=database+faults=full-logs"),
+        (.logClosed, "771200327+strategy=primary-backup+workload=quiet+faults=full-logs"),
+        (
+            .readAsksForTimeAgain,
+            "18+strategy=in-sync+ticks=500+faults=default,narrow-link=20,lasting-slow-disk=10,every=600"
+        ),
+        (.stateRebuilt, "281220633+workload=files+faults=states"),
+        (.tailCutOff, "990000566+nodes=5+strategy=primary-backup+workload=pipelined"),
+        (.tailCutOff, "553100943+nodes=5+strategy=primary-backup+ticks=400+workload=pipelined+faults=nodes"),
+        (.tailCutOff, "553101762+nodes=5+strategy=primary-backup+workload=database+faults=deletions"),
+        (.tailCutOff, "921207+strategy=primary-backup+workload=hot+faults=rot"),
+        (.tailCutOff, "920319+strategy=primary-backup+workload=database"),
+        (.tailCutOff, "930593+strategy=primary-backup+workload=applications+faults=strategies"),
+        (.tailCutOff, "910128+strategy=primary-backup+ticks=300+workload=files+faults=traps"),
+        (.tailCutOff, "910143+strategy=primary-backup+reads=lease+workload=pipelined+faults=any-file"),
+        (.tailCutOff, "920190+strategy=primary-backup+ticks=300+workload=evicting+faults=traps"),
+        (.tailCutOff, "952780+strategy=primary-backup+reads=lease+ticks=750+workload=applications+faults=links"),
+        (.takeoverAfterRestoration, "990000474+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
+        (.takeoverAfterRestoration, "553101036+nodes=5+ticks=200+workload=placed+faults=rollbacks"),
+        (.waitForAdmission, "930702+strategy=in-sync+workload=files+faults=full-logs"),
+    ]
+
+    @Test(arguments: Self.regressions) func runsThatOnceFailed(mark: CoverageMark, token: String) throws {
+        #expect(try reaches(from: token) { $0.marks.contains(mark) })
+    }
+
+    /// More than one command of a commit, and more than one reply's chunks.
+    @Test(arguments: [("271+workload=scaled-database", 8 << 20), ("6+workload=scaled-files+ticks=400", 256 << 20)])
+    func largeWritesHold(token: String, bytes: Int) throws {
+        #expect(try reaches(from: token + "+faults=lasting") { $0.largestWrite > bytes })
+    }
+
     @Test(arguments: Sweep.isWhole ? Array(Strategy.allCases) : [.inSync]) func drawnSizesHold(strategy: Strategy)
         throws
     {

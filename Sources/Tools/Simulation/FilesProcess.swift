@@ -135,12 +135,13 @@ final class FilesProcess {
 
     /// Makes new chunks durable, and then sends the entry that `name` makes of them.
     func write(
-        chunks count: Int, name: @escaping ([Chunk], ContentSource) -> FilesCommand,
+        chunks count: Int, orBytes bytes: Int? = nil, name: @escaping ([Chunk], ContentSource) -> FilesCommand,
         done: @escaping (FilesReply?) throws -> Void
     ) throws {
         let length = self.files.cleanup.hasSmallDisks ? BucketCleanup.chunkBytes : 1
+        let lengths = bytes.map { stride(from: $0, to: 0, by: -Chunk.maxBytes).map { min($0, Chunk.maxBytes) } }
         try self.write(
-            lengths: Array(repeating: length, count: count), for: .upload,
+            lengths: lengths ?? Array(repeating: length, count: count), for: .upload,
             name: { name($0, .chunks($0, placement: $1)) }, done: done)
     }
 

@@ -254,6 +254,8 @@ package struct SimulationReport: Sendable {
     package var transactions = 0
     /// Objects of files that were acknowledged.
     package var objects = 0
+    /// Bytes of the largest object, or attachment of a transaction, that took effect.
+    package var largestWrite = 0
     /// Writes that a bucket refused for lack of room, and entries that moved extents out of sparse chunks.
     package var bucketRefusals = 0
     package var relocations = 0

@@ -27,8 +27,8 @@ extension SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
         let others = Workload.allCases.filter {
-            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions, .scaled]
-                .contains($0)
+            ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions].contains($0)
+                && !$0.drawsSizes
         }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))
@@ -41,6 +41,11 @@ extension SimulationOptions {
         if random.chance(1, in: 16) { faults = (.traps, 300) }
         if random.chance(1, in: 128), drawn.contains(.workload), drawn.contains(.faults) {
             (workload, faults) = (.scaled, (.lasting, 400))
+        }
+        if random.chance(1, in: 48), drawn.contains(.workload), drawn.contains(.faults),
+            workload == .database || workload == .files
+        {
+            (workload, faults) = (workload == .files ? .scaledFiles : .scaledDatabase, (.lasting, 400))
         }
 
         var options = self

@@ -29,7 +29,7 @@ extension World {
 
     /// A command that pauses looks its keys up again each time, and has to come further all the same.
     var leastTurnWork: Int {
-        if self.options.workload == .scaled { return 1 << 20 }
+        if self.options.workload.drawsSizes { return 1 << 20 }
         return self.applications == nil && self.evicting == nil ? 1 : 4096
     }
 

@@ -126,7 +126,7 @@ package final class World {
         var random = options.generator(of: "world")
         self.schedule = FaultSchedule(options)
         self.requestTimeout = .milliseconds(300) + random.below(.milliseconds(1800))
-        self.checkpointBytes = (options.workload == .scaled ? 2 << 20 : 16 << 10) + Int(random.below(112 << 10))
+        self.checkpointBytes = (options.workload.drawsSizes ? 2 << 20 : 16 << 10) + Int(random.below(112 << 10))
         self.sickAfter = .milliseconds(300) + random.below(.milliseconds(3700))
         self.cluster = ClusterID(high: random.next(), low: random.next())
         let seconds = Int((options.faultTime + options.recoveryBound) / 1_000_000_000) + 1
@@ -161,8 +161,9 @@ package final class World {
             return load
         }
         let workload = self.options.workload
-        let hasDatabase = [.database, .moving, .filling].contains(workload)
-        let hasOwnSpaces = workload.placesSpaces || hasDatabase || [.files, .evicting, .scaled].contains(workload)
+        let hasDatabase = [.database, .moving, .filling, .scaledDatabase].contains(workload)
+        let hasOwnSpaces =
+            workload.placesSpaces || hasDatabase || workload.hasFiles || [.evicting, .scaled].contains(workload)
         self.loads = [self.clientLoad, self.spaceOperator]
         if !hasOwnSpaces, self.options.variation.hasPassingSpaces || self.options.bug?.concernsSpaces == true {
             self.spaces = add(SpaceLoad(self))
@@ -175,7 +176,7 @@ package final class World {
         if workload == .evicting { self.evicting = add(EvictingLoad(self)) }
         if hasDatabase { self.database = add(DatabaseLoad(self)) }
         if workload == .filling { self.ballast = Ballast(self) }
-        if workload == .files { self.files = add(FilesLoad(self)) }
+        if workload.hasFiles { self.files = add(FilesLoad(self)) }
         if workload == .scaled { self.loads.append(ScaledLoad(self)) }
         if workload == .access { self.access = add(AccessLoad(self)) }
         if self.schedule.model[.nodeChange] + self.schedule.model[.drain] > 0 { self.changes = add(NodeChanges(self)) }

@@ -85,9 +85,8 @@ final class FilesCheck: FilesPart {
         }
         try SimulatedMount.checkOrder(of: uploads)
         for (number, object) in self.files.objects.enumerated() where object.state == .acknowledged {
-            guard
-                self.files.ask(.object(key: FilesLoad.key(number), .all, limit: 1), at: first)?.chunks == object.chunks
-            else {
+            for (range, chunks) in object.reads
+            where self.files.ask(.object(key: FilesLoad.key(number), range, limit: 1), at: first)?.chunks != chunks {
                 throw Violation(.noAcknowledgedWriteLost, "object \(number) is gone")
             }
         }

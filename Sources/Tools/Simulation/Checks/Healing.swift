@@ -41,7 +41,7 @@ final class Healing: WorldPart {
         let timeForRoom = self.world.ballast?.timeForRoom ?? 0
         let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
         // Simulated snapshots are written in small blocks, so each round of them takes seconds at these sizes.
-        let timeForBytes: Nanoseconds = self.options.workload == .scaled ? .seconds(40) : 0
+        let timeForBytes: Nanoseconds = self.options.workload.drawsSizes ? .seconds(40) : 0
         guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive + timeForBytes else {
             if let ballast = self.world.ballast, self.phase != .recovering, ballast.isUnfinished {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")

@@ -259,7 +259,7 @@ package struct FaultModel: Sendable, Equatable {
 
     /// With the faults that files add, wherever disks may be lost.
     func including(_ workload: Workload) -> FaultModel {
-        guard workload == .files, self[.wipe] > 0 else { return self }
+        guard workload.hasFiles, self[.wipe] > 0 else { return self }
         var model = self
         for kind in [FaultKind.deletedChunks, .disksInTurn, .drain] {
             model[kind] = max(self[kind], kind.definition.weight)

@@ -25,7 +25,7 @@ final class NetworkFaults: WorldPart {
     func injectNarrowLink(_ draw: inout Random) {
         let node = self.anyNode(&draw)
         self.note(.slowLink, node)
-        let rates = self.options.workload == .scaled ? 250_000...125_000_000 : 32_000...1_024_000
+        let rates = self.options.workload.drawsSizes ? 250_000...125_000_000 : 32_000...1_024_000
         self.world.network.narrow(to: node.index, bytesPerSecond: draw.magnitude(in: rates))
         self.after(.seconds(1) + draw.below(.seconds(8))) {
             self.world.network.narrow(to: node.index, bytesPerSecond: nil)

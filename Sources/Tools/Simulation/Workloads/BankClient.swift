@@ -166,6 +166,7 @@ struct BankClient {
             CREATE TRIGGER remarks AFTER INSERT ON entry BEGIN DELETE FROM remark WHERE new.number % 16 = 8;
             INSERT INTO remark SELECT printf('%.\(length)c', char(65 + new.number % 26)) WHERE new.number % 16 = 0; END
             """)
+        if self.load.attachments != nil { _ = try self.rows(Attachments.table) }
         try self.session.commit()
     }
 
@@ -186,6 +187,7 @@ struct BankClient {
         }
         _ = try self.rows("UPDATE account SET balance = balance + \(number) WHERE id = \(to)")
         _ = try self.rows("INSERT INTO entry VALUES (NULL, \(number))")
+        if let insert = self.load.attachments?.insert(for: number) { _ = try self.rows(insert) }
     }
 
     private func rows(_ text: String) throws -> [Int] { try Self.rows(of: self.session.statement(text)!) }
@@ -214,7 +216,7 @@ struct BankClient {
         return list
     }
 
-    static func finalList(in pages: PageTable) throws -> [Int] {
+    static func finalList(in pages: PageTable, with attachments: Attachments?) throws -> [Int] {
         let file = PageFile()
         file.show(pages, isWritable: false)
         do {
@@ -222,7 +224,10 @@ struct BankClient {
             guard try connection.isWell() else {
                 throw Violation(.transactionsAreWhole, "SQLite finds the database damaged")
             }
-            return try Self.list { try Self.rows(of: connection.prepare($0)!) }
+            func rows(_ text: String) throws -> [Int] { try Self.rows(of: connection.prepare(text)!) }
+            let list = try Self.list(by: rows)
+            try attachments?.check(committed: list, by: rows)
+            return list
         } catch let error as SQLiteError {
             throw Violation(.transactionsAreWhole, "SQLite says: \(error)")
         }

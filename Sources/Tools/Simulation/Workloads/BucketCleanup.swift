@@ -28,7 +28,7 @@ final class BucketCleanup: FilesPart {
 
     var hasSmallDisks: Bool {
         let isDrawn = self.options.bug == nil && self.options.variation.hasSmallChunkDisks
-        return isDrawn || self.options.bug == .remembersFullDisks
+        return isDrawn && !self.options.workload.drawsSizes || self.options.bug == .remembersFullDisks
     }
 
     /// Until the objects are deleted, and every node has taken a small and a large one since.

@@ -18,6 +18,7 @@ final class DatabaseLoad: WorldPart, SimulatedLoad {
     private(set) var processes: [Int: DatabaseProcess] = [:]
     var lastClient = DatabaseLoad.clients.lowerBound
     var history = BankHistory()
+    private(set) lazy var attachments = Attachments(self.world)
 
     func begin() { self.after(.milliseconds(100)) { self.openDatabase() } }
 
@@ -133,12 +134,16 @@ final class DatabaseLoad: WorldPart, SimulatedLoad {
         }
         self.world.counts.entriesLost += kept.count
         try self.history.check(
-            final: BankClient.finalList(in: pages), kept: Set(kept.compactMap(BankClient.number)),
+            final: BankClient.finalList(in: pages, with: self.attachments),
+            kept: Set(kept.compactMap(BankClient.number)),
             // A disk may be gone, and what it alone had.
             isAllKept: !self.mayLoseTails || self.world.counts.disksLost + self.world.counts.holesFound == 0)
     }
 
-    func add(to report: inout SimulationReport) { report.transactions = self.history.count }
+    func add(to report: inout SimulationReport) {
+        report.transactions = self.history.count
+        report.largestWrite = self.attachments?.largest ?? 0
+    }
 }
 
 /// What a node's process has of the database.
@@ -162,11 +167,11 @@ final class DatabaseProcess: DatabaseLog, @unchecked Sendable {
         self.node = node
         self.group = group
         self.threads = SimulatedThreads(world, on: node)
-        // So little that commits go in parts.
+        // So little that commits go in parts. Drawn sizes reach the real limit.
         self.database = Database(
             world.database!.views, log: self,
             me: Lane.Writer(node: node.member.node, instance: world.database!.random.next()),
-            maxCommandBytes: 2000, scheduler: self.threads)
+            maxCommandBytes: world.options.workload.drawsSizes ? 8 << 20 : 2000, scheduler: self.threads)
     }
 
     func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {

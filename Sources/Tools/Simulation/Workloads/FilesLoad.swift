@@ -16,6 +16,13 @@ final class FilesLoad: WorldPart, SimulatedLoad {
 
         var chunks: [Chunk] = []
         var state = State.sent
+
+        /// The ranges in which it is read, as a reply names at most 64 chunks.
+        var reads: [(range: FileRange, chunks: [Chunk])] {
+            stride(from: 0, to: self.chunks.count, by: 64).map { at in
+                (at == 0 ? .all : .from(UInt64(at * Chunk.maxBytes), last: .max), Array(self.chunks[at...].prefix(64)))
+            }
+        }
     }
 
     private static let name = "photos"
@@ -33,6 +40,7 @@ final class FilesLoad: WorldPart, SimulatedLoad {
     private(set) lazy var small = SmallObjects(self.world)
     private(set) lazy var cleanup = BucketCleanup(self.world)
     private(set) lazy var spread = ChunkSpread(self.world)
+    private lazy var sizes = DrawnSizes(self.world, maxWriteBytes: 1 << 30, maxTotalBytes: 2 << 30)
     private lazy var check = FilesCheck(self.world)
     /// The version of the register at which a drain down to two voters was requested.
     var lastDrainToTwo: UInt64?
@@ -112,6 +120,8 @@ final class FilesLoad: WorldPart, SimulatedLoad {
 
     func add(to report: inout SimulationReport) {
         report.objects = self.objects.count { $0.state != .sent }
+        let kept = self.objects.filter { $0.state != .sent }
+        report.largestWrite = kept.map { $0.chunks.reduce(0) { $0 + Int($1.length) } }.max() ?? 0
         report.bucketRefusals = self.cleanup.refusals
         report.relocations = self.cleanup.relocations
     }
@@ -159,7 +169,7 @@ final class FilesLoad: WorldPart, SimulatedLoad {
         let (object, count, isHealed) = (self.objects.count, 1 + Int(self.random.below(3)), self.phase != .faults)
         self.objects.append(Object())
         process.after(100_000) {
-            try process.write(chunks: count) { chunks, source in
+            try process.write(chunks: count, orBytes: self.sizes?.nextWrite()) { chunks, source in
                 self.objects[object].chunks = chunks
                 return .write(source, to: .object(key: Self.key(object), .none), .none, metadata: [])
             } done: { reply in
@@ -172,9 +182,9 @@ final class FilesLoad: WorldPart, SimulatedLoad {
 
     private func get(_ object: Int, at process: FilesProcess) {
         process.after(100_000) {
-            process.submit(.read, FilesQuery.object(key: Self.key(object), .all, limit: 1).encoded) { reply in
-                guard let reply, self.objects[object].state == .acknowledged else { return }
-                guard reply.chunks == self.objects[object].chunks else {
+            for (range, chunks) in self.objects[object].reads {
+                process.submit(.read, FilesQuery.object(key: Self.key(object), range, limit: 1).encoded) { reply in
+                    guard let reply, self.objects[object].state == .acknowledged, reply.chunks != chunks else { return }
                     throw Violation(
                         .objectsReadable, "a GET of object \(object) at node \(process.node.number) gives \(reply)")
                 }

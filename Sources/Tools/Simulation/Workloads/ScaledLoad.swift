@@ -13,14 +13,12 @@ final class ScaledLoad: WorldPart, SimulatedLoad {
         var outcome = Reply.Outcome.unknown
     }
 
-    static let maxWriteBytes = 8 << 20
     private static let firstClient: ClientID = SpaceLoad.firstClient
 
     private lazy var spaces = self.random.magnitude(in: 1...200)
     /// The others stay idle.
     private lazy var busySpaces = self.random.magnitude(in: 1...self.spaces)
-    private lazy var totalBytes = self.random.magnitude(in: 16 << 10...32 << 20)
-    private var writtenBytes = 0
+    private lazy var sizes = DrawnSizes(self.world, maxWriteBytes: 8 << 20, maxTotalBytes: 32 << 20)
     private var writes: [Write] = []
 
     func begin() { self.after(.milliseconds(300)) { self.act() } }
@@ -42,18 +40,15 @@ final class ScaledLoad: WorldPart, SimulatedLoad {
                 }
             }
         }
-        // The bytes are spread over the time of the faults.
-        let isDue =
-            UInt64(self.writtenBytes) * 100 <= UInt64(self.totalBytes) * (self.now * 100 / self.options.faultTime)
-        guard isDue, let space = known.prefix(self.busySpaces).randomElement(using: &self.random) else { return }
-        self.write(to: space.group.id, at: core)
+        guard let space = known.prefix(self.busySpaces).randomElement(using: &self.random),
+            let bytes = self.sizes?.nextWrite()
+        else { return }
+        self.write(bytes, to: space.group.id, at: core)
     }
 
-    private func write(to group: GroupID, at core: NodeCore) {
-        let bytes = self.random.magnitude(in: 1...min(Self.maxWriteBytes, self.totalBytes))
+    private func write(_ bytes: Int, to group: GroupID, at core: NodeCore) {
         let keys = self.random.magnitude(in: 1...min(bytes, 1000))
         self.writes.append(Write(group: group, keys: keys, valueBytes: bytes / keys))
-        self.writtenBytes += bytes
         let number = self.writes.count
         let commands = (0..<keys).map {
             CommandCoding.encode(.set, [Self.key($0, of: number), self.value(of: number)])

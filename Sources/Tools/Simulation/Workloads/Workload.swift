@@ -4,6 +4,8 @@ import Replication
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
     case sharded, moving, access, filling, tracking, transactions, scaled
+    case scaledDatabase = "scaled-database"
+    case scaledFiles = "scaled-files"
 
     package var explanation: String {
         switch self {
@@ -27,11 +29,15 @@ package enum Workload: String, Sendable, CaseIterable {
         case .evicting: "beside `quiet`: a cache that is always full, under changing policies and quotas"
         case .access: "beside `quiet`: users change and the cluster's key is rotated, through every node"
         case .scaled: "beside `quiet`: 1 to 200 caches, some idle, with values and transactions of 1 byte to 8 MiB"
+        case .scaledDatabase: "like `database`, with values and transactions of 1 byte to 12 MiB"
+        case .scaledFiles: "like `files`, with objects of 1 byte to 1 GiB"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
 
     var placesSpaces: Bool { [.placed, .zoned, .sharded, .moving, .tracking].contains(self) }
+    var hasFiles: Bool { self == .files || self == .scaledFiles }
+    package var drawsSizes: Bool { self == .scaled || self == .scaledDatabase || self == .scaledFiles }
 
     /// Writes among a hundred requests.
     var writes: UInt64 {
@@ -39,7 +45,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles:
             60
         }
     }
@@ -50,7 +56,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles:
             0...Clients.keys.count - 1
         }
     }
@@ -67,7 +73,7 @@ package enum Workload: String, Sendable, CaseIterable {
         let pause: Nanoseconds =
             [
                 .quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking,
-                .scaled,
+                .scaled, .scaledDatabase, .scaledFiles,
             ]
             .contains(self)
             ? .milliseconds(600) : .milliseconds(60)
