@@ -44,6 +44,14 @@ def test_a_failure_stands_until_its_stage_passes(tmp_path):
     assert [long(tmp_path, "--minutes", "0")[1].returncode for _ in range(2)] == [1, 0]
 
 
+def test_a_stage_that_dies_without_a_record_has_failed(tmp_path):
+    long(tmp_path)
+    command = [sys.executable, "-B", TOOLS / "long.py", ".", "--stages", "b", "new", "--make", "false"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and "0 of 2 stages have passed" in done.stdout
+    assert long(tmp_path, "--minutes", "0")[1].returncode == 1
+
+
 def test_the_report_says_why_a_tests_command_failed(tmp_path):
     (tmp_path / "test_it.py").write_text("import os\ndef test(): assert not os.system('expr 6 + 36 >&2; false')")
     stages = [sys.executable, "-B", TOOLS / "stages.py", "."]

@@ -7,16 +7,27 @@ import sys
 import time
 from pathlib import Path
 
-from stages import Stage, current_commit, minutes, print_failure, recorded
+from stages import Stage, current_commit, minutes, print_failure, record, recorded
 
 
-def run_stalest(names: list[str], last: dict[str, Stage], command: list[str], seconds: float) -> None:
-    end = time.monotonic() + seconds
+def run_stage(folder: Path, name: str, command: list[str]) -> None:
+    before, began = recorded(folder).get(name), time.time()
+    status = subprocess.run([*command, f"long-{name}"], check=False).returncode
+    # Otherwise an earlier pass would stand.
+    if status and recorded(folder).get(name) == before:
+        folder.mkdir(parents=True, exist_ok=True)
+        with (folder / f"{name}.log").open("a") as log:
+            print("the stage ended without a result", file=log)
+        record(folder, Stage(name, status, began, time.time() - began, cpu_seconds=0, commit=current_commit()))
+
+
+def run_stalest(folder: Path, names: list[str], command: list[str], seconds: float) -> None:
+    last, end = recorded(folder), time.monotonic() + seconds
     for place, name in enumerate(sorted(names, key=lambda name: last[name].began if name in last else 0)):
         expected = last[name].wall_seconds if name in last else 0
         # The stalest always runs, or a long stage would never get its turn.
         if place == 0 or time.monotonic() + expected < end:
-            subprocess.run([*command, f"long-{name}"], check=False)
+            run_stage(folder, name, command)
 
 
 def report(folder: Path, names: list[str]) -> int:
@@ -43,7 +54,7 @@ def main() -> int:
     parser.add_argument("--stages", nargs="+", required=True)
     parser.add_argument("--make", nargs=argparse.REMAINDER, required=True, help="is given the target long-STAGE")
     options = parser.parse_args()
-    run_stalest(options.stages, recorded(options.folder), options.make, options.minutes * 60)
+    run_stalest(options.folder, options.stages, options.make, options.minutes * 60)
     return report(options.folder, options.stages)
 
 

@@ -46,6 +46,12 @@ def recorded(folder: Path) -> dict[str, Stage]:
     return {path.stem: Stage(**json.loads(path.read_text())) for path in folder.glob("*.json")}
 
 
+def record(folder: Path, stage: Stage) -> None:
+    draft = folder / f"{stage.name}.draft"
+    draft.write_text(json.dumps(asdict(stage)))
+    draft.replace(folder / f"{stage.name}.json")
+
+
 def minutes(seconds: float) -> str:
     return "{}:{:02}".format(*divmod(round(seconds), 60))
 
@@ -73,7 +79,7 @@ def run(folder: Path, name: str, command: list[str], is_idle: bool) -> int:
     times = os.times()
     code = os.waitstatus_to_exitcode(status)
     stage = Stage(name, code, began, time.time() - began, times.children_user + times.children_system, is_idle, commit)
-    (folder / f"{name}.json").write_text(json.dumps(asdict(stage)))
+    record(folder, stage)
     print(f"{name}: {'FAILED' if code else 'passed'} after {minutes(stage.wall_seconds)}", flush=True)
     return 1 if code else 0
 
