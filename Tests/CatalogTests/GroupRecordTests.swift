@@ -171,6 +171,15 @@ private func change(
         _ = command.encoded().withUnsafeBytes { machine.apply($0, &call) }
     }
 
+    @Test(arguments: [(8, 3), (9, 2)] as [(UInt16, Int)])
+    func minCopiesFollowsTheNodesFromVersion9(version: UInt16, expected: Int) {
+        let machine = CatalogMachine(hashKey: Self.key(), strategy: .inSync, founders: (1...5).map { member($0) })
+        self.apply(.raise(to: version), to: machine)
+        self.apply(.changeGroups([.init(.default, madeOf: 1, .release(member(5)))]), to: machine)
+        self.apply(.changeGroups([.init(.default, madeOf: 2, .exclude(member(5)))]), to: machine)
+        #expect(machine.records[.default]?.minCopies == expected)
+    }
+
     @Test func aSpaceThatDoesNotVoteHasARecordWhichSurvivesASnapshot() throws {
         let machine = CatalogMachine(hashKey: Self.key())
         var wish = SpaceTable.Wish(name: "carts", kind: .cache, members: [member(1), member(2), member(3)])

@@ -121,6 +121,23 @@ package final class CatalogMachine: StateMachine, DigestedState {
         guard let before = self.records[change.group] else { return }
         self.records.apply([change], agreed: self.version)
         self.noteSuccession(in: change.group, from: before, at: time)
+        switch change.change {
+        case .admit, .exclude: if self.records[change.group] != before { self.adjustMinCopies(of: change.group) }
+        default: break
+        }
+    }
+
+    /// Of a space that is on all nodes. It rises with the copies that are in sync, and falls only when a node has left: a
+    /// failure or a drain must not lower it.
+    private func adjustMinCopies(of id: GroupID) {
+        guard self.version >= Feature.currentFounders.version, let space = self.spaces[id], space.placement == nil,
+            let record = self.records.ofAppointed(id), record.strategy == space.strategy
+        else { return }
+        let inSync = Set(record.counting.map(\.node)).count(where: self.register.wants)
+        let kept = Set(record.copies.map(\.node)).count { self.register[$0]?.part != .spare }
+        let least = min(space.needed(of: inSync), inSync)
+        let needed = max(1, least, min(record.minCopies, space.needed(of: kept)))
+        if needed != record.minCopies { self.records[id]?.need(needed) }
     }
 
     private func changeLayout(_ reader: inout FieldReader) {

@@ -72,7 +72,7 @@ package enum Feature: Sendable {
     case rankedWitnesses
     /// The ledger takes facts, and keeps each space's availability.
     case ledgerFacts
-    /// A space is not founded on disks that have left the cluster.
+    /// A space is not founded on disks that have left the cluster, and its `min-copies` follows the nodes.
     case currentFounders
 
     /// The protocol version that introduced it.

@@ -184,9 +184,10 @@ extension AdminService {
         let use = spread == nil && !space.rules.isSupervised ? space.rules.diskUse : .log
         // A copy that is still being made does not count. The one that it replaces does, until then.
         let voters = space.placement?.members.voters
+        let current = self.core.bulk.currentCopies(of: space)
         let counting = (voters?.count == nodes.count ? voters!.map(\.node) : nodes).filter { node in
             isPresent(node, for: use) && !self.core.table.isRefilling(node, among: status.members)
-                && voters?.contains { $0.node == node && !self.core.roster.isAway($0) } != false
+                && current.contains(node)
         }
         // Without the cluster's majority no user can log in, and no node is ready, wherever the replicas are.
         func marginOfCluster(without lost: [NodeID]) -> Int {
@@ -194,9 +195,9 @@ extension AdminService {
         }
         /// How many more nodes it can lose after these; negative if it stops.
         func margin(without lost: [NodeID]) -> Int {
-            let missing = nodes.count - counting.count { !lost.contains($0) }
+            let left = min(copies, counting.count { !lost.contains($0) })
             let ofChunks = spread?.margin { isPresent($0, for: .contents) && !lost.contains($0) } ?? .max
-            return min(copies - needed - missing, ofChunks, marginOfCluster(without: lost))
+            return min(left - needed, ofChunks, marginOfCluster(without: lost))
         }
         let unsettled = space.placement?.unsettled ?? []
         let awaited = unsettled.contains(where: self.core.isUp) ? [] : unsettled

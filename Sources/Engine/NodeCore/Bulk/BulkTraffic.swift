@@ -1,3 +1,4 @@
+package import Catalog
 import Formats
 import PageStore
 package import Replication
@@ -142,6 +143,16 @@ package final class BulkTraffic: CorePart {
     // MARK: Progress
 
     package func catchUp(of node: NodeID) -> CatchUp? { self.links.first { $0.node == node }?.gauge.catchUp }
+
+    /// The voters or in-sync copies that are neither away nor catching up. Only a leader knows how far its voters are.
+    package func currentCopies(of space: Space) -> [NodeID] {
+        let group = self.table.groups[space.group.id]
+        let voters = (space.placement?.members ?? group?.replica.committedMembership)?.voters ?? space.group.members
+        return (self.catalog.records.ofAppointed(space.group.id)?.counting ?? voters).filter { member in
+            let isCatchingUp = self.catchUp(of: member.node) != nil && group?.replica.isBehind(member) == true
+            return !self.roster.isAway(member) && !isCatchingUp
+        }.map(\.node)
+    }
 
     func tick() {
         guard self.now - self.sampledAt >= .seconds(1) else { return }

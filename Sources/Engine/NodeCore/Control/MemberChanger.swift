@@ -272,7 +272,7 @@ extension MemberChanger {
         if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: wishes) }) {
             // A change that the remaining voters cannot commit would stop the group, and could not be undone.
             let remaining = membership.voters.filter { $0 != member }
-            let present = remaining.count { $0 == self.configuration.me || !self.roster.isGone($0) }
+            let present = remaining.count { $0 == self.configuration.me || self.keepsUp($0, in: group) }
             guard 2 * present > remaining.count, !group.machine.needs(member) else { return }
             guard member != self.configuration.me else { return self.standDown(in: group) }
             self.change(
@@ -286,6 +286,11 @@ extension MemberChanger {
                 group, voters: membership.voters, learners: membership.learners.filter { $0 != member },
                 .memberLeft(group.id, member))
         }
+    }
+
+    /// How far a member's log goes is unknown until it has acknowledged something.
+    private func keepsUp(_ member: MemberID, in group: Group) -> Bool {
+        !self.roster.isGone(member) && group.replica.matchIndex(of: member) > 0 && !group.replica.isBehind(member)
     }
 
     /// This leader is not to count: it hands over, and not to one that is to go as well.

@@ -290,10 +290,16 @@ extension DiskWatch {
         group.shortSince.map { self.now - $0 >= Self.patienceForCopies } ?? false
     }
 
-    /// A copy is away, and the one that would make up for it is behind or cannot write. Writes wait meanwhile.
+    /// The in-sync set is below `min-copies`, as that was raised or the space was recovered. The primary must hold writes
+    /// back, because the set alone would commit them.
+    func hasSmallSet(_ group: Entrance) -> Bool {
+        self.catalog.records.ofAppointed(group.id).map { $0.counting.count < $0.minCopies } ?? false
+    }
+
+    /// A copy is missing, and the one that would make up for it is behind or cannot write. Writes wait meanwhile.
     func awaitsCopy(_ group: Group) -> Bool {
         let members = group.replica.membership
-        guard members.voters.contains(where: self.roster.isAway) else { return false }
+        guard members.voters.contains(where: self.roster.isAway) || self.hasSmallSet(group) else { return false }
         func isAble(_ member: MemberID) -> Bool {
             guard member != self.configuration.me else { return self.disk.isWell && group.incoming == nil }
             return !self.roster.isAway(member) && !group.replica.isBehind(member) && !group.replica.cannotWrite(member)
@@ -307,7 +313,7 @@ extension DiskWatch {
             let needed = Int(self.catalog.spaces[group.id]?.minCopies ?? 0)
             return needed > 0 && self.table.members(of: group.id).voters.count { !self.roster.isAway($0) } < needed
         }
-        return record.copies.count { !self.roster.isAway($0) } < record.minCopies
+        return self.hasSmallSet(group) || record.copies.count { !self.roster.isAway($0) } < record.minCopies
     }
 
     private var reachesSystemMajority: Bool {
