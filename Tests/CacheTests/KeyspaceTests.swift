@@ -69,6 +69,13 @@ import Testing
         #expect(machine.ask("get", "a") == "$1\r\nb\r\n")
     }
 
+    @Test(arguments: [UInt16(8), 9]) func sortTakesTheLargestCount(version: UInt16) {
+        let cache = CacheMachine.small()
+        cache.enter(.rpush, "l", "3", "1", "2")
+        let words = ["l", "limit", "1", "\(Int64.max)", "store", "m"]
+        #expect(cache.enter(.sort, words.map(bytes), version: version) == (version == 8 ? ":0\r\n" : ":2\r\n"))
+    }
+
     /// What the gateway refuses past `max-memory` is told by the table.
     @Test func growingCommandsAreMarked() {
         for id in CommandID.allCases { #expect(CommandTable.spec(id).id == id) }

@@ -53,4 +53,28 @@ import Testing
         #expect(replay.leftAlone == 1 && replay.parts.count == 1)
         #expect(Replay([self.command("set", "a", "1")], after: 10, maxBytes: 20).leftAlone == 1)
     }
+
+    @Test(arguments: [
+        "sort l store k", "georadius g 1 1 9 km store k", "georadiusbymember g m 9 km storedist k",
+        "eval redis.call('del','k') 1 l", "copy l m db 1 replace", "move l 1",
+    ])
+    func aTargetThatWasWrittenSinceIsLeftAlone(text: String) {
+        let machine = CacheMachine.small()
+        machine.write("set", "k", "new", index: 12)
+        let command = ServedCache.command(text.split(separator: " ").map { Array($0.utf8) })
+        let replay = Replay([command, ServedCache.transaction(command)], after: 10, maxBytes: 1 << 20)
+        #expect(!self.apply(replay, to: machine, from: 20).contains(true))
+    }
+
+    @Test func everyCommandWatchesWhatItChanges() {
+        var grammar = CommandGrammar(seed: 1)
+        let cache = ServedCache()
+        for _ in 0..<5000 {
+            let (words, before) = (grammar.request(), cache.machine.digest)
+            let command = ServedCache.command(words)
+            let replay = Replay([command], after: cache.machine.appliedIndex, maxBytes: 1 << 20)
+            guard let part = replay.parts.first, cache.run(command).digest != before else { continue }
+            #expect(cache.run(part.trial).reply == "*-1\r\n", "\(words.map { String(decoding: $0, as: UTF8.self) })")
+        }
+    }
 }

@@ -86,7 +86,7 @@ import Testing
         #expect(cache.usedMemory < 4 * before)
     }
 
-    /// A transaction replaces a string at each edit. A checkpoint under way sees none of the edits.
+    /// A transaction makes no drafts. A checkpoint under way sees none of the edits.
     @Test(arguments: UInt64(0)..<4) func editsInPlaceEqualThoseOfATransaction(seed: UInt64) {
         var grammar = CommandGrammar(seed: seed)
         let (scripted, plain) = (ServedCache(), ServedCache())
@@ -117,5 +117,55 @@ import Testing
             #expect(scripted.machine.wholeCheckpoint().hashValue == plain.machine.wholeCheckpoint().hashValue)
             #expect(scripted.machine.usedMemory == plain.machine.usedMemory)
         }
+    }
+
+    /// The replica that is always in a checkpoint has to copy the string for each command.
+    @Test(arguments: UInt64(0)..<2) func editsInPlaceEqualCopies(seed: UInt64) {
+        var grammar = CommandGrammar(seed: seed)
+        let (editing, copying) = (ServedCache(), ServedCache())
+        for cache in [editing, copying] {
+            cache.run(CommandCoding.encode(.setting, ["notify-keyspace-events", "AKEn"].map(bytes)))
+        }
+        for _ in 0..<300 {
+            let number = "\(grammar.below(3000))"
+            let words: [String] = grammar.pick([
+                ["append", "k", number], ["setbit", "k", number + "1", "1"], ["setrange", "k", number, "xy"],
+                ["bitfield", "k", "incrby", "u13", number, "77"], ["pexpire", "k", number], ["expire", "k", "9"],
+                ["getex", "k", "px", "3"], ["set", "k", String(repeating: "x", count: 300), "keepttl"],
+            ])
+            let script = ["eval", "redis.call(unpack(ARGV)) return redis.call(unpack(ARGV))", "0"]
+            let command = ServedCache.command((grammar.chance(50) ? script + words : words).map(bytes))
+            let before = editing.machine.wholeCheckpoint()
+            copying.machine.beginCheckpoint()
+            #expect(editing.meter(command) == copying.meter(command), "\(words)")
+            #expect(editing.work == copying.work, "\(words)")
+            #expect(copying.machine.checkpointBytes() == before)
+            #expect(editing.machine.usedMemory == copying.machine.usedMemory)
+        }
+    }
+
+    @Test func smallEditsOfALongStringAreLittleWork() {
+        let cache = CacheMachine.small()
+        cache.write("setrange", "k", "\(16 << 20)", "x", index: 1)
+        cache.write("expire", "k", "9", index: 2)
+        cache.budget = 1 << 20
+        cache.write("setbit", "k", "1", "1", index: 3)
+        cache.write("setrange", "k", "9", "x", index: 4)
+        cache.write("bitfield", "k", "incrby", "u8", "0", "1", index: 5)
+        cache.write("append", "k", String(repeating: "x", count: 50_000), index: 6)
+        cache.write("expire", "k", "99", index: 7)
+        #expect(cache.budget > 0)
+    }
+
+    @Test(arguments: [UInt16(8), 9]) func theScriptsOfATransactionDrawTheirOwnNumbers(version: UInt16) {
+        let cache = ServedCache()
+        cache.version = version
+        let draw = "redis.call('sadd', 's', math.random(1000000000))"
+        cache.run(
+            ServedCache.command(
+                "function", "load", "#!lua name=l\nredis.register_function('f', function() \(draw) end)"))
+        let (script, function) = (Self.eval(draw), ServedCache.command("fcall", "f", "0"))
+        cache.run(ServedCache.transaction(script, script, function, function)) { _ in 1 }
+        #expect(cache.machine.ask("scard", "s") == (version == 8 ? ":1\r\n" : ":4\r\n"))
     }
 }

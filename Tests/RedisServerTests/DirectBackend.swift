@@ -203,7 +203,10 @@ final class DirectBackend: RedisBackend {
 
     func pausedScript(in space: GroupID) -> PausedScript? { self.machines[space].flatMap(PausedScript.init) }
 
-    func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) { self.machines[space]?.awaited = keys }
+    func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID) {
+        guard let cache = self.machines[space] else { return }
+        if isAwaited { cache.awaited.formUnion(keys) } else { cache.awaited.subtract(keys) }
+    }
 
     func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)? {
         self.machines[space].map { ($0.memoryUse, $0.reservedMemory) }

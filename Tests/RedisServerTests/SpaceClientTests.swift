@@ -118,4 +118,21 @@ import Testing
             #expect(hasSkipped ? try listener.replies(to: [], count: 1).isEmpty : try listener.ask("PING").count > 0)
         }
     }
+
+    @Test(arguments: ["MOVE a 1", "SWAPDB 0 1", "COPY a b DB 1"])
+    func aTransactionReachesNoOtherDatabase(command: String) throws {
+        let server = try TestServer(isDeferred: false, spaces: [16])
+        defer { try? server.stop() }
+        let replies = try server.connect(16).replies(to: Array("MULTI\r\n\(command)\r\nEXEC\r\n".utf8), count: 3)
+        #expect(replies[2].starts(with: "-EXECABORT".utf8))
+    }
+
+    @Test func resetEndsMonitoring() throws {
+        let server = try TestServer(isDeferred: false)
+        defer { try? server.stop() }
+        let client = try server.connect()
+        _ = try client.ask("MONITOR")
+        _ = try client.ask("RESET")
+        #expect(try server.inspect { server, _ in server.monitors.isEmpty })
+    }
 }

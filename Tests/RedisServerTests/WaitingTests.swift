@@ -1,3 +1,6 @@
+import Cache
+import NIOCore
+import NodeCore
 import Testing
 
 @testable import RedisServer
@@ -20,6 +23,7 @@ import Testing
             ("XREAD BLOCK 0 COUNT 1 STREAMS s 5-0", ""), ("XGROUP CREATE s g $", ""),
             ("XREADGROUP GROUP g c BLOCK 10 STREAMS s >", ""), ("XREADGROUP GROUP g c BLOCK 0 STREAMS s 0", ""),
             ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "XADD s 6-1 k v"),
+            ("XGROUP CREATE s streams $", ""), ("XREADGROUP GROUP streams block BLOCK 0 STREAMS s >", "XADD s 6-2 k v"),
             ("FLUSHALL", ""),
             ("XADD s 7-1 k v", ""), ("BLPOP s 0", ""), ("BLPOP nothing 0.01", ""),
             ("BLPOP a x", ""), ("BLPOP a -1", ""), ("BLMOVE nothing c LEFT LEFT 0.01", ""),
@@ -120,5 +124,47 @@ import Testing
         #expect(try other.ask("DEL", "a") == ":1\r\n")
         #expect(try other.ask("RPUSH", "a", "x") == ":1\r\n")
         #expect(try Reply(waiter.replies(to: [], count: 1)[0]).elements.last?.bytes == Array("x".utf8))
+    }
+
+    /// The first client is woken for `low`, and takes nothing from it.
+    @Test(
+        arguments: [false, true],
+        [
+            ["BLPOP high low 3", "BLPOP high 3", "BLPOP low 3", "RPUSH low job", "RPUSH high x"],
+            ["BZMPOP 3 2 high low MIN", "BZPOPMIN high 3", "BZPOPMIN low 3", "ZADD low 1 job", "ZADD high 1 x"],
+            ["BLPOP low 3", "BLPOP high 3", "BZPOPMIN low 3", "ZADD low 1 job", "RPUSH high x"],
+        ])
+    func noJobIsLeftWhileAClientWaitsForIt(isDeferred: Bool, commands: [String]) throws {
+        let server = try TestServer(isDeferred: isDeferred)
+        defer { try? server.stop() }
+        let (pusher, waiters) = (try server.connect(), try (0..<3).map { _ in try server.connect() })
+        for (at, waiter) in waiters.enumerated() {
+            _ = waiter.push(Array("\(commands[at])\r\n".utf8))
+            while try !pusher.ask("INFO", "clients").contains("blocked_clients:\(at + 1)") {}
+        }
+        _ = try pusher.replies(to: Array("MULTI\r\n\(commands[3])\r\n\(commands[4])\r\nEXEC\r\n".utf8), count: 4)
+        let reply = try waiters[2].replies(to: [], count: 1)[0]
+        #expect(String(decoding: reply, as: UTF8.self).contains("job"))
+    }
+
+    /// Each has a key of its own too. A job that its client takes wakes nobody else.
+    @Test func thousandsAreWokenInTheirOrder() {
+        func keys(_ names: String...) -> [DatabaseKey] {
+            let command = CommandCoding.encode(.blpop, (names + ["0"]).map { Array($0.utf8) })
+            return command.withUnsafeBytes { CommandTable.patience(of: $0)!.keys }
+        }
+        var waiting = WaitingClients()
+        let (ids, jobs) = (Array((ConnectionID(1)...5000).reversed()), keys("jobs")[0])
+        for id in ids {
+            waiting.append(
+                WaitingClients.Waiting(
+                    connection: id, kind: .write, command: [], keys: Set(keys("jobs", "\(id)")), queue: .list))
+            _ = Array("*-1\r\n".utf8).withUnsafeBytes { waiting.replied(id, $0, now: .now()) }
+        }
+        let woken = ids.compactMap { _ in waiting.wake(waiting.heads(at: jobs)[0], for: [jobs])?.connection }
+        let unserved = Array("*2\r\n$4\r\njobs\r\n$1\r\nx\r\n".utf8).withUnsafeBytes { reply in
+            ids.sorted().map { waiting.remove($0)!.unserved(by: reply).count }
+        }
+        #expect(woken == ids && unserved.max() == 0 && waiting.keys.isEmpty)
     }
 }

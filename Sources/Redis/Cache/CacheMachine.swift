@@ -388,7 +388,7 @@ package final class CacheMachine {
         keepsTrees: Bool = false, wakes: Bool = true, invalidates: Bool = true,
         fill: (UnsafeMutableRawBufferPointer) -> Void
     ) {
-        self.budget -= Work.key + (self.makesDraft(form, valueLength: valueLength) ? valueLength / 4 : valueLength)
+        self.budget -= Work.key + self.work(ofStoring: form, valueLength: valueLength)
         let hash = self.hash(key)
         let shard = self.shardIndex(hash)
         self.willChange(shard)

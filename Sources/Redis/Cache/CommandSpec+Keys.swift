@@ -15,15 +15,26 @@ extension CommandSpec {
                 spells(argument($0 - 1), "store") || spells(argument($0 - 1), "storedist")
             }
         case .xread, .xreadgroup:
-            var at = 0
-            while at < count, !spells(argument(at), "streams") {
-                let word = argument(at)
-                at += spells(word, "group") ? 3 : spells(word, "count") || spells(word, "block") ? 2 : 1
+            if let at = Self.place(ofStreamOption: "streams", count, argument) {
+                places += at + 1..<at + 1 + (count - at) / 2
             }
-            if at < count { places += at + 1..<at + 1 + (count - at) / 2 }
         default: break
         }
         return places
+    }
+
+    /// Among the arguments of XREAD or XREADGROUP. A group, a consumer or a key may have an option's name.
+    static func place(
+        ofStreamOption name: StaticString, _ count: Int, _ argument: (Int) -> UnsafeRawBufferPointer
+    ) -> Int? {
+        var at = 0
+        while at < count {
+            let word = argument(at)
+            if spells(word, name) { return at }
+            if spells(word, "streams") { break }
+            at += spells(word, "group") ? 3 : spells(word, "count") || spells(word, "block") ? 2 : 1
+        }
+        return nil
     }
 
     /// The place of a BY or GET of SORT that makes keys out of the elements.

@@ -118,7 +118,7 @@ extension CacheMachine {
         switch id {
         case .lmpop, .zmpop: key = 1
         case .xreadgroup:
-            key = words.firstIndex { spells($0, "streams") }.map { $0 + 1 }
+            key = CommandSpec.place(ofStreamOption: "streams", words.count) { words[$0] }.map { $0 + 1 }
             count = .max
         case .hgetex, .hgetdel: (key, count) = (0, Int64(words.count + command.remainingArguments.count))
         case .xclaim: (key, count) = (0, Int64(words.count))

@@ -12,8 +12,8 @@ package struct Replay: Sendable {
     }
 
     package private(set) var parts: [Part] = []
-    /// Commands without keys of their own, as FLUSHALL; transactions that watched something; and what is too large for one
-    /// transaction.
+    /// Commands that may touch keys which they do not name, such as FLUSHALL or a script; transactions that watched something;
+    /// and what is too large for one transaction.
     package private(set) var leftAlone = 0
 
     private struct Key: Hashable {
@@ -108,23 +108,14 @@ package struct Replay: Sendable {
     }
 
     private static func keys(of command: UnsafeRawBufferPointer) -> [Key]? {
-        guard var reader = CommandReader(command), let id = reader.id else { return nil }
-        let spec = CommandTable.spec(id)
-        let database = reader.database
-        var arguments: [[UInt8]] = []
-        while let argument = reader.next() { arguments.append(Array(argument)) }
-        var places: [Int] = []
-        if spec.keyCount > 0 {
-            guard spec.keyCount <= arguments.count,
-                let count = Int(String(decoding: arguments[spec.keyCount - 1], as: UTF8.self)), count > 0,
-                spec.keyCount + count <= arguments.count
-            else { return nil }
-            places = (spec.keys.first > 0 ? [spec.keys.first] : []) + Array(spec.keyCount + 1...spec.keyCount + count)
-        } else if spec.keys.first > 0 {
-            let last = spec.keys.last < 0 ? arguments.count + 1 + spec.keys.last : spec.keys.last
-            places = Array(stride(from: spec.keys.first, through: last, by: max(1, spec.keys.step)))
-        }
-        guard !places.isEmpty, places.allSatisfy({ 1...arguments.count ~= $0 }) else { return nil }
-        return places.map { Key(database: database, bytes: arguments[$0 - 1]) }
+        guard let reader = CommandReader(command), let id = reader.id else { return nil }
+        let (spec, arguments) = (CommandTable.spec(id), reader.remainingArguments)
+        let reachesFurther =
+            id.isScript || id == .move || id == .copy && arguments.dropFirst(2).contains { spells($0, "db") }
+            || spec.keyPattern(arguments.count, { arguments[$0] }) != nil
+        let deliversMessages = id == .xreadgroup || id == .spublish
+        let places = spec.keyPlaces(arguments.count) { arguments[$0] }
+        guard !reachesFurther, !deliversMessages, !places.isEmpty else { return nil }
+        return places.map { Key(database: reader.database, bytes: Array(arguments[$0])) }
     }
 }

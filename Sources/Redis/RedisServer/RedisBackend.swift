@@ -40,8 +40,8 @@ package protocol RedisBackend: AnyObject {
     /// Redis's.
     func copy(_ space: GroupID, to copy: RedisCopy)
 
-    /// Keys of a space for whose elements clients wait: a notice is wanted when one has some.
-    func awaits(_ keys: Set<DatabaseKey>, in space: GroupID)
+    /// Whether clients wait for these keys' elements: a notice is wanted when one has some.
+    func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID)
 
     /// Of a space at all its nodes, as far as this one has applied it.
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8]

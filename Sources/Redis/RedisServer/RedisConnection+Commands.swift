@@ -69,6 +69,9 @@ extension RedisConnection {
             return self.fail(Self.needsUpgrade)
         }
         if !self.server.monitors.isEmpty { self.server.show(arguments, of: self) }
+        if self.state.selected != self.state.database, Self.namesDatabase(spec.id, arguments) {
+            return self.fail("ERR keys do not go from one space to another, and this one has one database")
+        }
         if self.state.transaction != nil, ![.exec, .watch, .multi, .discard, .reset, .quit].contains(spec.id) {
             return self.queue(spec, arguments)
         }
@@ -76,8 +79,6 @@ extension RedisConnection {
         case .read where spec.id == .watch: self.watch(spec, arguments)
         case .read where self.asksAboutOwnSubscribers(spec, arguments): self.local(spec, arguments)
         case .write where spec.id == .exec: self.exec()
-        case .write where self.state.selected != self.state.database && Self.namesDatabase(spec.id, arguments):
-            self.fail("ERR keys do not go from one space to another, and this one has one database")
         case .write where Self.asRead(spec.id) != nil && !Self.stores(arguments):
             self.submit(CommandTable.spec(Self.asRead(spec.id)!), arguments)
         case .write where spec.id.runsScript: self.submitScript(spec, arguments)

@@ -260,6 +260,7 @@ extension RedisConnection {
     func reset() {
         self.server.unsubscribe(self)
         self.endTracking()
+        self.server.monitors.remove(self.id)
         self.become(nil)
         self.space = .default
         self.state.reset()

@@ -49,13 +49,12 @@ extension RedisFrontEnd: RedisBackend {
         }
     }
 
-    func awaits(_ keys: Set<DatabaseKey>, in space: GroupID) {
-        guard let map = self.maps[space] else {
-            self.cache(of: space)?.awaited = keys
-            return
+    func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID) {
+        for key in keys {
+            let group = self.maps[space].map { $0.shards[$0.position(of: HashSlot.of(key.key))].group } ?? space
+            guard let cache = self.cache(of: group) else { continue }
+            if isAwaited { cache.awaited.insert(key) } else { cache.awaited.remove(key) }
         }
-        let divided = Dictionary(grouping: keys) { map.position(of: HashSlot.of($0.key)) }
-        for (at, shard) in map.shards.enumerated() { self.cache(of: shard.group)?.awaited = Set(divided[at] ?? []) }
     }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {

@@ -331,7 +331,7 @@ package final class RedisServer {
         self.lastAnswered = nil
         self.discovery.sentinelClients[connection.id] = nil
         self.unsubscribe(connection)
-        self.endWaiting(connection, takesNothing: true)
+        self.endWaiting(connection)
         connection.endTracking()
         self.monitors.remove(connection.id)
         self.backend?.closed(connection.id)

@@ -88,7 +88,7 @@ extension RedisServer {
         guard let clients = self.spaces[space] else { return }
         // A state that was started empty knows of no subscribers.
         clients.subscribers.sayAll()
-        self.tellAwaited(clients)
+        self.backend?.setAwaited(clients.waiting.keys, true, in: space)
         self.wakeAll(clients)
         if hasSkipped { self.endListeners(in: space) }
     }
@@ -98,7 +98,7 @@ extension RedisServer {
         self.trackers.spaceDropped(space)
         guard let clients = self.spaces[space] else { return }
         self.endListeners(in: space)
-        for waiting in clients.waiting.clients { _ = self.unblock(waiting.connection, .spaceDropped) }
+        for id in clients.waiting.clients.keys { _ = self.unblock(id, .spaceDropped) }
         self.spaces[space] = nil
         self.speakers[clients.speaker] = nil
         self.backend?.closed(clients.speaker)
@@ -138,10 +138,6 @@ extension RedisServer {
         where connection.subscriptions.contains(where: { $0.space == space && hasMissed($0) }) {
             connection.close()
         }
-    }
-
-    private func wakeAll(_ clients: SpaceClients) {
-        for waiting in clients.waiting.clients { for key in waiting.keys { self.wake(key, clients) } }
     }
 }
 

@@ -145,8 +145,8 @@ extension CommandTable {
     private static func patience(
         ofReading words: [UnsafeRawBufferPointer], _ database: Int
     ) -> (keys: [DatabaseKey], seconds: Double)? {
-        guard let streams = words.firstIndex(where: { spells($0, "streams") }),
-            let block = words[..<streams].firstIndex(where: { spells($0, "block") }),
+        guard let streams = CommandSpec.place(ofStreamOption: "streams", words.count, { words[$0] }),
+            let block = CommandSpec.place(ofStreamOption: "block", words.count, { words[$0] }),
             let milliseconds = integer(words[block + 1]), milliseconds >= 0
         else { return nil }
         let keys = words[(streams + 1)...].prefix((words.count - streams - 1) / 2)

@@ -38,7 +38,9 @@ extension CacheMachine {
             } else if self.isWord(at: at, "alpha") {
                 options.isText = true
             } else if self.isWord(at: at, "limit"), left >= 2 {
-                options.limit = (try self.number(at: at + 1), try self.number(at: at + 2))
+                let (offset, count) = (try self.number(at: at + 1), try self.number(at: at + 2))
+                // In earlier entries the end of the range can overflow, which leaves it empty.
+                options.limit = (offset, self.isBeforeVersion9 ? count : min(count, Int64.max / 2))
                 at += 2
             } else if !isReadOnly, self.isWord(at: at, "store"), left >= 1 {
                 options.target = self.arguments[at + 1]

@@ -186,7 +186,7 @@ extension CacheMachine {
 
     /// Gives a key another expiry, or none.
     func setExpiry(of key: UnsafeRawBufferPointer, _ record: Record, to expiry: UInt64?) {
-        if expiry == record.expiry, self.drafts.contains(record) { return self.edit(key, record, length: 0) { _ in } }
+        if let expiry, record.hasExpiry, self.changeInPlace(record, { record.replaceExpiry(with: expiry) }) { return }
         self.set(key, record.value, expiry: expiry, form: record.form, keepsTrees: true)
     }
 

@@ -1,5 +1,5 @@
-/// Long strings that the script under way has edited. They are in no checkpoint, and not yet in the digest, so further edits
-/// happen in place. Otherwise each SETBIT would copy its bitmap, and hash it twice.
+/// Long strings that the script under way has edited. They are in no checkpoint, and not yet in the digest, so every replica
+/// makes further edits in place, and the script is charged for no copy.
 struct Drafts {
     /// A shorter string is as quickly replaced.
     static let minValueBytes = 256
@@ -40,6 +40,11 @@ extension CacheMachine {
         valueLength >= Drafts.minValueBytes && form == .raw && self.long.script != nil
     }
 
+    @inline(__always)
+    func work(ofStoring form: Record.Form, valueLength: Int) -> Int {
+        self.makesDraft(form, valueLength: valueLength) ? valueLength / 4 : valueLength
+    }
+
     /// Changes a part of a string, which is first padded with zeros to at least `length`. `record`: the key's, if it is alive.
     func edit(
         _ key: UnsafeRawBufferPointer, _ record: Record?, length: Int, _ change: (UnsafeMutableRawBufferPointer) -> Void
@@ -50,20 +55,38 @@ extension CacheMachine {
             UnsafeMutableRawBufferPointer(rebasing: value[old.count...]).initializeMemory(as: UInt8.self, repeating: 0)
             change(value)
         }
-        guard let record, self.drafts.contains(record), record.size + growth <= Slabs.capacity(of: record.size) else {
-            return self.set(key, valueLength: old.count + growth, expiry: record?.expiry, form: .raw) { value in
-                value.copyMemory(from: old)
-                fill(value)
-            }
+        if let record, record.form == .raw, self.changeInPlace(record, growth: growth, { fill(record.mutableValue) }) {
+            return
         }
-        self.budget -= Work.key + growth
-        let hash = self.hash(key)
-        let shard = self.shardIndex(hash)
-        self.noteInvalid(key, in: shard)
+        self.set(key, valueLength: old.count + growth, expiry: record?.expiry, form: .raw) { value in
+            value.copyMemory(from: old)
+            fill(value)
+        }
+    }
+
+    /// Has the effect of `set` on a long string, without the copy. False if the record has to be replaced instead.
+    func changeInPlace(_ record: Record, growth: Int = 0, _ change: () -> Void) -> Bool {
+        guard record.valueLength >= Drafts.minValueBytes, record.size + growth <= Slabs.capacity(of: record.size)
+        else { return false }
+        let hash = self.hash(record.key)
+        let (shard, isDraft, budget) = (self.shardIndex(hash), self.drafts.contains(record), self.budget)
+        self.willChange(shard)
+        guard isDraft || !self.checkpointNeeds(record, in: shard) else { return false }
+        self.noteInvalid(record.key, in: shard)
         if !self.events.isEmpty { self.note(record, with: record, in: shard) }
         self.forget(record, in: shard)
         record.valueLength += growth
-        fill(record.mutableValue)
+        record.modified = self.appliedIndex
+        record.accessed = AccessTime(self.time)
+        if self.access.isOn { self.noteReplacement(of: record, by: record) }
+        change()
         self.remember(record, hash: hash, in: shard)
+        if isDraft || self.long.script == nil {
+            self.budget = budget - Work.key - growth
+        } else {
+            // Another replica may have to copy it for a checkpoint, and all must charge a script alike.
+            self.budget -= Work.key + self.work(ofStoring: record.form, valueLength: record.valueLength)
+        }
+        return true
     }
 }

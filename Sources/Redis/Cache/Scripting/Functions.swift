@@ -153,7 +153,7 @@ extension CacheMachine {
         let code = LibraryHeader.code(of: self.code(of: library))
         let pointer = kintsugi_script_new(
             name, code, code.count, arguments, arguments.count, UInt32(self.arguments.count - 2), UInt32(keys),
-            self.randomBits)!
+            self.nextScriptSeed())!
         kintsugi_script_is_library(pointer, name)
         return ScriptRun(
             pointer, .function(name: function.name, keys: keys, arguments: arguments), mayWrite: !function.isReadOnly,

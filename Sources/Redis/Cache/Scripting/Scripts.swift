@@ -107,6 +107,9 @@ extension CacheMachine {
         return true
     }
 
+    /// For `math.random`. Before version 9, the scripts of a transaction share one.
+    func nextScriptSeed() -> UInt64 { self.isBeforeVersion9 ? self.randomBits : UInt64(self.random(below: .max)) }
+
     private func beginScript(isName: Bool, isReadOnly: Bool, _ reply: inout ReplyBuffer) -> ScriptRun? {
         guard let keys = integer(self.arguments[1]) else {
             reply.error(Text.notInteger)
@@ -138,7 +141,7 @@ extension CacheMachine {
         let code = UnsafeRawBufferPointer(rebasing: text[header.length...])
         let pointer = kintsugi_script_new(
             String(decoding: name, as: UTF8.self), code.baseAddress, code.count, arguments, arguments.count,
-            UInt32(self.arguments.count - 2), UInt32(keys), self.randomBits)
+            UInt32(self.arguments.count - 2), UInt32(keys), self.nextScriptSeed())
         if !self.isReading {
             name.withUnsafeBytes { known == nil ? self.scripts.add(evaluated: given, named: $0) : self.scripts.use($0) }
         }

@@ -32,7 +32,7 @@ final class CheckpointState {
     }
 }
 
-/// The records that a shard had when the checkpoint began. As records never change, a list of them is the shard's state, as
+/// The records that a shard had when the checkpoint began. As these never change, a list of them is the shard's state, as
 /// long as those that leave the keyspace are kept.
 struct ShardView {
     var shard: Int
@@ -235,10 +235,16 @@ extension CacheMachine {
         }
     }
 
+    /// Asked after `willChange`.
+    @inline(__always)
+    func checkpointNeeds(_ record: Record, in shard: Int) -> Bool {
+        self.shards[shard].checkpointPhase == .viewed && record.modified <= self.checkpoint!.index
+    }
+
     /// Frees a record that is no longer in the keyspace; or keeps it, where the checkpoint needs it.
     @inline(__always)
     func release(_ record: Record, in shard: Int) {
-        if self.shards[shard].checkpointPhase == .viewed, record.modified <= self.checkpoint!.index {
+        if self.checkpointNeeds(record, in: shard) {
             record.isRetired = true
             self.checkpoint!.keptBytes += Slabs.capacity(of: record.size)
         } else {

@@ -1,7 +1,7 @@
 import Replication
 
 /// One key and its value in a slab: a header of 24 bytes, the expiry where there is one (8 bytes), the key, the value. What a
-/// checkpoint keeps of it never changes: a new value is a new record. A value of many elements is the roots of its trees.
+/// checkpoint keeps of it never changes until it is written. A value of many elements is the roots of its trees.
 struct Record {
     let base: UnsafeMutableRawPointer
 
@@ -77,13 +77,15 @@ struct Record {
     }
 
     var keyLength: Int { Int(self.base.load(as: UInt32.self)) }
-    /// It changes only in one of the `Drafts`.
     var valueLength: Int {
         get { Int(self.base.load(fromByteOffset: 4, as: UInt32.self)) }
         nonmutating set { self.base.storeBytes(of: UInt32(newValue), toByteOffset: 4, as: UInt32.self) }
     }
     /// Index of the entry that last changed it.
-    var modified: LogIndex { self.base.load(fromByteOffset: 8, as: UInt64.self) }
+    var modified: LogIndex {
+        get { self.base.load(fromByteOffset: 8, as: UInt64.self) }
+        nonmutating set { self.base.storeBytes(of: newValue, toByteOffset: 8, as: UInt64.self) }
+    }
     /// The time of the last use. This node's alone: no part of the replicated state.
     var accessed: AccessTime {
         get { AccessTime(ticks: self.base.load(fromByteOffset: 16, as: UInt32.self)) }
@@ -103,6 +105,8 @@ struct Record {
     }
     /// Milliseconds since 1970; nil: for ever.
     var expiry: UInt64? { self.hasExpiry ? self.base.load(fromByteOffset: 24, as: UInt64.self) : nil }
+    /// - Precondition: it has one.
+    func replaceExpiry(with expiry: UInt64) { self.base.storeBytes(of: expiry, toByteOffset: 24, as: UInt64.self) }
 
     var hasExpiringFields: Bool { self.base.load(fromByteOffset: 21, as: UInt8.self) == Form.expiringHash.rawValue }
     /// Of a hash with such fields. They follow its trees' roots, so they can be read while a command changes the trees.

@@ -48,7 +48,10 @@ final class Slabs {
 
     /// Bytes that a block for `size` really takes.
     static func capacity(of size: Int) -> Int {
-        size > Self.largest ? (size + 4095) & ~4095 : Self.classBytes(Self.classIndex(size))
+        guard size > Self.largest else { return Self.classBytes(Self.classIndex(size)) }
+        // Up to 1/128 is spare, so a string that grows is copied less often the longer it is.
+        let step = max(4096, 1 << (Int.bitWidth - size.leadingZeroBitCount - 8))
+        return (size + step - 1) & -step
     }
 
     static func isLarge(_ size: Int) -> Bool { size > Self.largest }
