@@ -74,3 +74,13 @@ select count(*), max(a) from gk having count(*) > 0;
 --> 2,1
 select case when a > 0 then 'x' end, count(*) from gk group by case when a > 0 then 'x' end;
 --> x,2
+select b as z, count(*) from (values (2), (2)) v(b) group by rollup(z) order by 1;
+--> 2,2; NULL,2
+select abs(b), count(*) from (values (2), (2)) v(b) group by rollup(abs) order by 1;
+--> 2,2; NULL,2
+select unnest(x) u, count(*) from (values (array[1, 2]), (array[2])) v(x) group by u order by 1;
+--> 1,1; 2,2
+select distinct on (u) unnest(x) u from (values (array[1, 2]), (array[2])) v(x) order by u;
+--> 1; 2
+select distinct on (a) a, b::text from (values (1, 9), (1, 10)) v(a, b) order by a, b;
+--> 1,10

@@ -158,7 +158,7 @@ package final class DatabaseSession {
         self.connection!.file.show(turn.pages, isWritable: true)
         self.watcher?.begin(savepoints: self.savepoints.count)
         try self.run("BEGIN IMMEDIATE")
-        for name in self.savepoints { try self.connection!.run("SAVEPOINT \(quoted(name))") }
+        for depth in self.savepoints.indices { try self.connection!.run("SAVEPOINT s\(depth)") }
         self.definitionsBefore = self.connection!.definitions
     }
 
@@ -334,9 +334,10 @@ package final class DatabaseSession {
 
     // MARK: Savepoints
 
+    /// SQLite knows it by its depth, as it ignores the case of names.
     package func savepoint(_ name: String) throws {
         if self.turn != nil {
-            try self.connection!.run("SAVEPOINT \(quoted(name))")
+            try self.connection!.run("SAVEPOINT s\(self.savepoints.count)")
             self.watcher?.savepoint()
         }
         self.savepoints.append(name)
@@ -344,9 +345,9 @@ package final class DatabaseSession {
 
     /// - Returns: false where there is no such savepoint.
     package func release(_ name: String) throws -> Bool {
-        guard let index = self.savepoints.lastIndex(of: name) else { return false }
+        guard let index = self.savepoints.lastIndex(where: { $0.isExactly(name) }) else { return false }
         if self.turn != nil {
-            try self.connection!.run("RELEASE \(quoted(name))")
+            try self.connection!.run("RELEASE s\(index)")
             self.watcher?.release(index)
             self.mergeDraws(after: index)
         }
@@ -356,10 +357,10 @@ package final class DatabaseSession {
 
     /// - Returns: false where there is no such savepoint.
     package func rollback(to name: String) throws -> Bool {
-        guard let index = self.savepoints.lastIndex(of: name) else { return false }
+        guard let index = self.savepoints.lastIndex(where: { $0.isExactly(name) }) else { return false }
         if let turn = self.turn {
             guard self.database.stands(turn) else { throw DatabaseError.undone }
-            try self.connection!.run("ROLLBACK TO \(quoted(name))")
+            try self.connection!.run("ROLLBACK TO s\(index)")
             self.watcher?.rollback(to: index)
             // The savepoint stays, and another rollback to it has to keep them again.
             let draws = self.mergeDraws(after: index)

@@ -88,7 +88,7 @@ package enum PostgresLanguage {
 
     /// Translates one statement. Nil where there is none, only blanks or comments.
     /// - Parameters:
-    ///   - types: of parameters, as far as the client tells them.
+    ///   - types: of parameters, as far as the client tells them. For EXECUTE, those of the statement that it names.
     ///   - zone: the session's: constants are read by it, and what it asks of moments is asked of functions that know it.
     ///   - isCancelled: asked now and then; true ends the translation with 57014.
     package static func translate(
@@ -138,7 +138,7 @@ extension Translator {
         statement.redefinitions += self.repairs.redefinitions()
         statement.formerTables = self.formerTables
         statement.held = self.held
-        if !self.held.isEmpty { statement.action = .run(writes: true) }
+        if !self.held.isEmpty, case .run = statement.action { statement.action = .run(writes: true) }
         return self.hasVolatileCalls ? try Self.withoutMarks(statement) : statement
     }
 
@@ -307,7 +307,11 @@ extension Translator {
                 columns: [])
         case PG_QUERY__NODE__NODE_EXECUTE_STMT:
             let execute = value.execute_stmt.pointee
-            let arguments = try list(execute.params, execute.n_params).map { try self.expression($0).sql }
+            let arguments = try list(execute.params, execute.n_params).enumerated().map { index, node -> String in
+                let type = self.parameters[index + 1]
+                let value = try self.expression(node, expecting: type)
+                return try type.map { try self.assigned(value, to: $0) } ?? value.sql
+            }
             return Statement(action: .execute(name: text(execute.name), arguments: arguments), tag: "EXECUTE")
         case PG_QUERY__NODE__NODE_DEALLOCATE_STMT:
             let name = text(value.deallocate_stmt.pointee.name)

@@ -96,6 +96,7 @@ package struct Schema: Sendable {
         }
 
         package var isView: Bool { self.definition.hasPrefix("CREATE VIEW") }
+        var hasRowID: Bool { !SQLPiece.code(of: self.definition.uppercased(), contains: "WITHOUT ROWID") }
         var isMaterialized: Bool { self.markers.contains(MaterializedView.mark) }
         var isSequence: Bool { self.markers.contains { $0.startsExactly(with: NumberSequence.mark) } }
         func column(_ name: String) -> Column? { self.columns.first { $0.name == name } }

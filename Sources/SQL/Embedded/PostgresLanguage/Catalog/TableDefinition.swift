@@ -21,6 +21,9 @@ package struct TableDefinition {
 
         var sql: String { (self.name.map { "CONSTRAINT \(quoted($0)) " } ?? "") + self.tokens.joined(separator: " ") }
 
+        /// One of the translator's own, which keep values to their column's type.
+        var isTypeCheck: Bool { self.name?.hasPrefix("type ") ?? false }
+
         /// Of a table's constraint, those that stand in its first brackets.
         package var columns: [String] {
             guard self.kind != .check, let list = self.tokens.first(where: { $0.startsExactly(with: "(") }) else {
@@ -233,8 +236,7 @@ extension TableDefinition {
             var item: Listed
             switch constraint.kind {
             case .check:
-                // The translator's own, which keep values to their column's type.
-                guard !(constraint.name?.hasPrefix("type ") ?? false) else { return }
+                guard !constraint.isTypeCheck else { return }
                 let text = QualifiedName.spread(constraint.tokens.joined(separator: " "))
                 let used = self.columns.map(\.name).filter { text.containsExactly(quoted($0)) }
                 let only = column ?? (used.count == 1 ? used[0] : nil)
@@ -286,7 +288,7 @@ extension TableDefinition {
         func changed(_ constraint: Constraint) -> Constraint? {
             let isListed =
                 constraint.kind == .foreignKey
-                || constraint.kind == .check && !(constraint.name?.hasPrefix("type ") ?? false)
+                || constraint.kind == .check && !constraint.isTypeCheck
             if isListed { index += 1 }
             return isListed && places.contains(index) ? body(constraint) : constraint
         }

@@ -9,7 +9,7 @@ struct KeyRemoval {
     var definition: TableDefinition
 
     init(of name: String, _ table: Schema.Table, _ definition: TableDefinition, in schema: Schema) throws {
-        guard !SQLPiece.code(of: table.definition.uppercased(), contains: "WITHOUT ROWID"), schema.hidden.isEmpty,
+        guard table.hasRowID, schema.hidden.isEmpty,
             schema.temporary[name] == nil, !Self.isReferredToByOtherSpelling(name, in: schema)
         else { throw LanguageError.unsupported("dropping the primary key of this table") }
         var removal = Removal(schema)
@@ -49,6 +49,7 @@ struct KeyRemoval {
         var clauses = ["NOT NULL"]
         if table.integerKey != nil {
             self.definition.columns[place].type = column.type.declaration
+            self.definition.columns[place].constraints.removeAll { $0.isTypeCheck }
             clauses.append(Translator.check(quoted(column.name), column.type) ?? "")
         }
         if table.isAutoIncrement {

@@ -15,7 +15,11 @@ extension Translator {
         /// An index finds its entries by values in the order of the column's type: it is made anew with that.
         var isReindexed = false
         /// New values of columns, all computed from the old ones.
-        var values: [String] = []
+        var values: [(column: String, sql: String)] = []
+        var hasUsing = false
+        /// Of the columns whose type the statement changes.
+        var types: [String: PostgresType] = [:]
+        var dropped: Set<String> = []
         var after: [String] = []
 
         /// Drops what depends on a part of the table, or ends the statement for it.
@@ -58,13 +62,58 @@ extension Translator {
         }
 
         /// Ends the statement where a row refers to none.
-        mutating func checkKeys(named name: String) {
-            let message =
-                "insert or update on table \"\(self.table)\" violates foreign key constraint \"\(name)\""
-            self.after.append(
-                """
-                SELECT pg_refuse('23503', \(literal(message))) FROM pragma_foreign_key_check(\(literal(self.table))) LIMIT 1
-                """)
+        mutating func checkKeys(named name: String, of child: String? = nil, to parent: String? = nil) {
+            let child = child ?? self.table
+            let message = "insert or update on table \"\(child)\" violates foreign key constraint \"\(name)\""
+            self.refuseOrphans("23503", message, in: child, of: parent)
+        }
+
+        /// - Parameter parent: nil: any.
+        mutating func refuseOrphans(_ code: String, _ message: String, in child: String, of parent: String?) {
+            let rows =
+                "pragma_foreign_key_check(\(literal(child)))" + (parent.map { " WHERE parent = \(literal($0))" } ?? "")
+            self.after.append("SELECT pg_refuse(\(literal(code)), \(literal(message))) FROM \(rows) LIMIT 1")
+        }
+
+        /// Checks the foreign keys from and to a column that gets new values.
+        mutating func checkKeys(on column: String, in schema: Schema) {
+            for (child, table) in schema.tables.sorted(by: { $0.key < $1.key }) {
+                for key in table.foreignKeys {
+                    let refers = child == self.table && key.columns.contains(column)
+                    let isReferred =
+                        key.target == self.table && (key.targetColumns.isEmpty || key.targetColumns.contains(column))
+                    if refers || isReferred { self.checkKeys(named: key.name, of: child, to: key.target) }
+                }
+            }
+        }
+
+        /// Ends the statement where a row breaks a new check of a column.
+        mutating func validate(_ check: TableDefinition.Constraint, of column: String) {
+            let name = check.name ?? "\(QualifiedName.plain(self.table))_\(column)_check"
+            self.refuse(
+                check.isTypeCheck ? "22003" : "23514",
+                "check constraint \"\(name)\" of relation \"\(self.table)\" is violated by some row",
+                where: "NOT \(check.tokens[1])")
+        }
+
+        /// Stores `values`. SQLite reads a column by its declared type, so those of USING are computed before that changes.
+        /// - Parameter relation: the table as it stands in FROM.
+        mutating func rewrite(from relation: String) {
+            guard !self.values.isEmpty else { return }
+            let (table, kept) = (quoted(self.table), "temp.\"$values\"")
+            var sources = self.values.map { $0.sql }
+            if self.hasUsing {
+                let names = sources.indices.map { "v\($0)" }
+                self.before += [
+                    "CREATE TABLE \(kept) (r INTEGER PRIMARY KEY, \(names.joined(separator: ", ")))",
+                    "INSERT INTO \(kept) SELECT _rowid_, \(sources.joined(separator: ", ")) FROM \(relation)",
+                ]
+                sources = names.map { "(SELECT \($0) FROM \(kept) WHERE r = \(table)._rowid_)" }
+                self.after.insert("DROP TABLE \(kept)", at: 0)
+            }
+            let changes = zip(self.values, sources).map { "\(quoted($0.column)) = \($1)" }
+            self.after.insert("UPDATE \(table) SET \(changes.joined(separator: ", "))", at: 0)
+            if self.isReindexed { self.after.insert("REINDEX \(table)", at: 0) }
         }
 
         /// Ends the statement where a row breaks a check or a foreign key.
@@ -109,6 +158,24 @@ extension Translator {
         }
     }
 
+    /// PostgreSQL carries out the commands of a statement in this order, however they are written.
+    private enum Pass: CaseIterable {
+        case drops, types, columns, others
+
+        init(_ command: PgQuery__AlterTableCmd) {
+            self =
+                switch command.subtype {
+                case PG_QUERY__ALTER_TABLE_TYPE__AT_DropColumn, PG_QUERY__ALTER_TABLE_TYPE__AT_DropConstraint,
+                    PG_QUERY__ALTER_TABLE_TYPE__AT_DropNotNull:
+                    .drops
+                case PG_QUERY__ALTER_TABLE_TYPE__AT_ColumnDefault where command.def == nil: .drops
+                case PG_QUERY__ALTER_TABLE_TYPE__AT_AlterColumnType: .types
+                case PG_QUERY__ALTER_TABLE_TYPE__AT_AddColumn: .columns
+                default: .others
+                }
+        }
+    }
+
     func alterTable(_ statement: PgQuery__AlterTableStmt) throws -> Statement {
         let name = self.name(statement.relation.pointee)
         let tag = statement.objtype == PG_QUERY__OBJECT_TYPE__OBJECT_INDEX ? "ALTER INDEX" : "ALTER TABLE"
@@ -123,7 +190,7 @@ extension Translator {
         }
         self.scopes.append([])
         defer { self.scopes.removeLast() }
-        _ = try self.table(statement.relation.pointee, isTarget: true)
+        let relation = try self.table(statement.relation.pointee, isTarget: true)
         var alteration = Alteration(table: name, definition: definition, hasKey: !table.key.isEmpty)
         var first: [Statement.Redefinition] = []
         if commands.contains(where: { Self.dropsInlineKey($0, of: name, table) }) {
@@ -137,13 +204,14 @@ extension Translator {
                 alteration.others[other] = TableDefinition(self.schema.tables[other]!.definition)
             }
         }
-        for command in commands { try self.alter(&alteration, table, command) }
-        let values = alteration.values.joined(separator: ", ")
-        let changes =
-            (alteration.isReindexed ? ["REINDEX \(quoted(name))"] : [])
-            + (values.isEmpty ? [] : ["UPDATE \(quoted(name)) SET \(values)"])
+        for pass in Pass.allCases {
+            for command in commands where Pass(command) == pass { try self.alter(&alteration, table, command) }
+            if pass == .types { for (column, type) in alteration.types { self.declare(column, as: type) } }
+        }
+        alteration.rewrite(from: relation)
         var result = Statement(
-            action: .run(writes: true), sql: alteration.before + changes + alteration.after, tag: tag, columns: [])
+            action: .run(writes: true), sql: alteration.before + alteration.after, tag: tag, columns: [])
+        result.disabledTriggers = DisabledTriggers.allCases
         if alteration.isRedefined { alteration.others[name] = alteration.definition }
         result.redefinitions =
             first
@@ -151,6 +219,13 @@ extension Translator {
                 .init(table: $0, definition: $1.sql, place: alteration.before.count)
             }
         return result
+    }
+
+    /// Later expressions of the statement see the column with this type.
+    private func declare(_ column: String, as type: PostgresType) {
+        let others = (self.scopes.last![0].columns ?? []).filter { $0.name != column }
+        self.scopes[self.scopes.count - 1][0].columns =
+            others + [OutputColumn(name: column, type: type.withoutPrecision)]
     }
 
     private static func dropsInlineKey(_ command: PgQuery__AlterTableCmd, of name: String, _ table: Schema.Table)
@@ -185,6 +260,7 @@ extension Translator {
                 removal.dropViews(reading: target, name, of: "column \(name) of table \(target)")
                 removal.dropKeys(to: target, of: "column \(name) of table \(target)") { $0.contains(name) }
             }
+            alteration.dropped.insert(name)
             if table.key.contains(name) { alteration.hasKey = false }
             // Its own constraints and indexes go with it; SQLite would refuse it for them.
             alteration.dropEqualityIndexes(on: name, of: table)
@@ -205,8 +281,9 @@ extension Translator {
             guard let column = table.column(name) else {
                 throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
             }
+            let type = alteration.types[name] ?? column.type
             try alteration.setDefault(
-                of: name, in: self.schema, to: try command.def.map { try self.defaultValue($0, column.type) })
+                of: name, in: self.schema, to: try command.def.map { try self.defaultValue($0, type) })
         case PG_QUERY__ALTER_TABLE_TYPE__AT_AddIdentity:
             var sequence = NumberSequence(NumberSequence.name(alteration.table, name), of: (alteration.table, name))
             let identity = command.def.constraint
@@ -280,10 +357,15 @@ extension Translator {
     ) throws {
         let column = command.def.columnDefinition
         let name = text(column.colname)
+        guard !alteration.dropped.contains(name) else {
+            throw LanguageError.unsupported("adding a column that the same statement drops")
+        }
         guard table.column(name) == nil else {
             if command.missing_ok != 0 { return }
             throw LanguageError("42701", "column \"\(name)\" of relation \"\(alteration.table)\" already exists")
         }
+        let type = try self.type(column.type_name.pointee)
+        self.declare(name, as: type)
         let definition = try self.columnDefinition(column, of: alteration.table, isKey: false, isAdded: true)
         alteration.before += try definition.sequence?.sql() ?? []
         var full = TableDefinition.column(definition.sql)
@@ -315,9 +397,14 @@ extension Translator {
             }
         }
         if !isPlain, let value {
-            alteration.after.append("UPDATE \(quoted(alteration.table)) SET \(quoted(name)) = \(value)")
-        } else if value == nil, full.constraints.contains(where: { $0.kind == .notNull }) {
+            let added = Schema.Column(name: name, type: type, defaultValue: TableDefinition.inner(value))
+            let sql = self.zoned(true) { self.sessionDefault(added) } ?? value
+            alteration.after.append("UPDATE \(quoted(alteration.table)) SET \(quoted(name)) = \(sql)")
+        } else if value == nil || value == "(NULL)", full.constraints.contains(where: { $0.kind == .notNull }) {
             alteration.refuse("23502", "column \"\(name)\" contains null values", where: Self.isNull(name))
+        }
+        for check in full.constraints where check.kind == .check && !check.isTypeCheck {
+            alteration.validate(check, of: name)
         }
     }
 
@@ -336,6 +423,9 @@ extension Translator {
             throw LanguageError("42703", "column \"\(name)\" of relation \"\(alteration.table)\" does not exist")
         }
         let type = try self.type(change.type_name.pointee)
+        guard alteration.types.updateValue(type, forKey: name) == nil else {
+            throw LanguageError("0A000", "cannot alter type of column \"\(name)\" twice")
+        }
         // They were translated for the type that it has.
         let isComputedFrom = alteration.definition.columns.flatMap(\.constraints).contains {
             $0.tokens.first == "GENERATED" && $0.sql.containsExactly(quoted(name))
@@ -347,22 +437,32 @@ extension Translator {
                 "0A000",
                 "cannot alter type of a column used by \(isComputedFrom ? "a generated column" : "a view or rule")")
         }
-        var isOwnKey = false
+        let keyChecks = TableDefinition.clauses(Self.check(quoted(name), type, isOwnKey: true) ?? "")
+        var (isOwnKey, hasDefault) = (false, false)
         try alteration.change(name) { column in
+            hasDefault = column.constraints.contains { $0.kind == .defaultValue }
+            column.constraints.removeAll { $0.isTypeCheck || $0.tokens.first?.uppercased() == "COLLATE" }
             if let key = column.constraints.firstIndex(where: { $0.kind == .primaryKey }), column.type == "INTEGER" {
                 // SQLite's own key: its constraint's name tells what it is called.
                 guard type.isInteger else { throw LanguageError.unsupported("this type for a numbered primary key") }
                 column.constraints[key].name = type.kind.rawValue
+                column.constraints += keyChecks
                 isOwnKey = true
                 return
             }
             column.type = Self.declaration(of: type, named: change.type_name.pointee)
-            column.constraints.removeAll {
-                $0.name?.hasPrefix("type ") ?? false || $0.tokens.first?.uppercased() == "COLLATE"
-            }
             if let order = type.order { column.constraints += TableDefinition.clauses("COLLATE \(order)") }
             if let check = Self.check(quoted(name), type) { column.constraints += TableDefinition.clauses(check) }
         }
+        if let using = change.raw_default, isOwnKey || !table.hasRowID {
+            let source = (using.cast.arg ?? using).columnReference
+            guard strings(source.fields, source.n_fields).last == name else {
+                throw LanguageError.unsupported("USING with more than a cast for this key or table")
+            }
+        } else if change.raw_default != nil {
+            alteration.hasUsing = true
+        }
+        if isOwnKey { for check in keyChecks { alteration.validate(check, of: name) } }
         let isWider =
             old.type.kind == type.kind && type.length == nil && old.type.isLong == type.isLong
             || old.type.isText && type.isText && old.type.order == type.order && type.enumeration == nil
@@ -370,10 +470,17 @@ extension Translator {
             || old.type.isInteger && type.isInteger && type.size >= old.type.size
         guard !isWider || change.raw_default != nil, !isOwnKey else { return }
         alteration.dropEqualityIndexes(on: name, of: table)
-        if old.keyPlace > 0 || table.indexes.values.contains(where: { $0.columns.contains(name) }) {
+        if old.keyPlace > 0
+            || table.indexes.values.contains(where: {
+                $0.columns.contains(name) || $0.definition.containsExactly(quoted(name))
+            })
+        {
             alteration.isReindexed = true
         }
-        if let value = old.defaultValue, case let new = try self.converted(value, of: old, to: type), new != value {
+        alteration.checkKeys(on: name, in: self.schema)
+        if hasDefault, let value = old.defaultValue, case let new = try self.converted(value, of: old, to: type),
+            new != value
+        {
             try alteration.setDefault(of: name, in: self.schema, to: "(\(new))")
         }
         // Computed once, by this session, in its time zone.
@@ -389,7 +496,7 @@ extension Translator {
         // As for a new row: a text that is too long is refused, not cut.
         let isText = type.isText && !type.isArray && type.enumeration == nil
         let new = isText && value.type?.isText ?? true ? value : self.cast(value, to: isText ? .text : type)
-        alteration.values.append("\(quoted(name)) = \(type.isLong ? Self.exact(new) : new.sql)")
+        alteration.values.append((name, type.isLong ? Self.exact(new) : new.sql))
     }
 
     /// A column's default in the form of its new type. A constant stays one.
@@ -400,7 +507,11 @@ extension Translator {
                 "42804",
                 "default for column \"\(column.name)\" cannot be cast automatically to type \(type.description)")
         }
-        var value = self.cast(Expression(sql, column.type), to: type)
+        if type.isMoment, column.type.kind != .date, self.isNow(sql, as: column.type) {
+            return Catalog.defaults["now()"]!
+        }
+        let source = self.zoned(true) { self.sessionDefault(column) } ?? sql
+        var value = self.zoned(Self.readsClock(source)) { self.cast(Expression(source, column.type), to: type) }
         if Self.isConstant(sql), column.type != .bool, type.enumeration == nil {
             let text = content(ofLiteral: sql) ?? sql
             if let constant = try? Constant(text, as: type, in: self.zone) { value = Expression(constant.sql, type) }
@@ -426,7 +537,9 @@ extension Translator {
             alteration.after.append(self.index(for: constraint, columns, of: alteration.table))
             if constraint.deferrable != 0 {
                 // Its index takes any rows.
-                let keys = columns.map { Self.sorting(Expression(quoted($0), table.column($0)?.type)) }
+                let keys = columns.map {
+                    Self.sorting(Expression(quoted($0), alteration.types[$0] ?? table.column($0)?.type))
+                }
                 let (list, name) = (keys.joined(separator: ", "), quoted(alteration.table))
                 alteration.refuse(
                     "23505", "could not create unique index: some key is duplicated",
@@ -448,6 +561,12 @@ extension Translator {
             let sql = try self.constraint(constraint, onTable: true)
             alteration.definition.constraints += TableDefinition.tableClauses(sql)
             alteration.isRedefined = true
+            if constraint.skip_validation != 0, constraint.initdeferred != 0 {
+                // SQLite only counts violations until the commit, so removing an old one would hide a new one.
+                alteration.refuseOrphans(
+                    "0A000", "a deferred foreign key that existing rows violate is not supported", in: alteration.table,
+                    of: self.referredTable(constraint))
+            }
             guard constraint.skip_validation == 0 else { return }
             if constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_CHECK {
                 let condition = try self.expression(constraint.raw_expr, expecting: .bool).sql

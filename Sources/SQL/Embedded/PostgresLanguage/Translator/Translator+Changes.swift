@@ -4,9 +4,10 @@ import SQLText
 /// INSERT, UPDATE, DELETE.
 extension Translator {
     /// A statement that changes a table, with its name in scope. `sql` lacks its RETURNING.
+    /// - Parameter holdsDeletion: `sql` only finds the rows, for `holdDeletion`.
     private func change(
         _ table: UnsafeMutablePointer<PgQuery__RangeVar>, _ with: UnsafeMutablePointer<PgQuery__WithClause>?,
-        tag: String, returning: [Node], _ sql: () throws -> String
+        tag: String, returning: [Node], holdsDeletion: Bool = false, _ sql: () throws -> String
     ) throws -> Statement {
         if self.schema.tables[self.name(table.pointee)]?.isMaterialized ?? false {
             throw LanguageError("42809", "cannot change materialized view \"\(text(table.pointee.relname))\"")
@@ -15,7 +16,8 @@ extension Translator {
         self.scopes.append([])
         defer { self.scopes.removeLast() }
         let prefix = try self.with(with)
-        var text = prefix + (try sql())
+        let body = try sql()
+        var text = prefix + body
         self.noteWrite(to: self.name(table.pointee), tag)
         var columns: [OutputColumn]? = []
         if !returning.isEmpty {
@@ -25,7 +27,13 @@ extension Translator {
                 self.scopes[self.scopes.count - 1][0].expressions = columns.map { "\(name).\(quoted($0.name))" }
             }
             let targets = try self.targets(returning)
-            text += " RETURNING " + targets.sql
+            if holdsDeletion {
+                text = self.holdDeletion(
+                    of: body, from: self.name(table.pointee), with: prefix, returning: targets.sql,
+                    targets.columns ?? [])
+            } else {
+                text += " RETURNING " + targets.sql
+            }
             columns = targets.columns
         }
         var result = Statement(
@@ -138,7 +146,7 @@ extension Translator {
     }
 
     /// A query's value for a column. One of no known type is a constant text, which means what the column is.
-    private func assigned(_ value: Expression, to type: PostgresType) throws -> String {
+    func assigned(_ value: Expression, to type: PostgresType) throws -> String {
         guard value.type == nil, !type.isText || type.kind == .bpchar else {
             return try self.coerce(value, to: type).sql
         }
@@ -183,7 +191,7 @@ extension Translator {
                     return nil
                 }
                 if node.kind == PG_QUERY__NODE__NODE_SET_TO_DEFAULT {
-                    let value = column.flatMap { self.clockDefault($0) ?? $0.defaultValue } ?? "NULL"
+                    let value = column.flatMap(self.sessionDefault) ?? "NULL"
                     guard let key, key.name == column?.name, table?.isAutoIncrement == false else { return value }
                     return Self.given(value, key)
                 }
@@ -231,11 +239,13 @@ extension Translator {
     private func clockDefault(_ column: Schema.Column) -> String? {
         let now = Expression("pg_now()", .timestamptz)
         return switch column.defaultValue {
-        case Catalog.defaults["now()"] where column.type.isMoment: self.cast(now, to: column.type).sql
+        case .some(let sql) where self.isNow(sql, as: column.type): self.cast(now, to: column.type).sql
         case Catalog.defaults["CURRENT_DATE"]: "substr(\(self.local(now).sql), 1, 10)"
         default: nil
         }
     }
+
+    func sessionDefault(_ column: Schema.Column) -> String? { self.clockDefault(column) ?? column.defaultValue }
 
     /// What a row is given beside its own values, as SQLite would put something else there.
     func addedValues(
@@ -301,7 +311,9 @@ extension Translator {
     }
 
     private func assignments(_ nodes: [Node], _ table: Schema.Table?) throws -> String {
-        try Self.requireDistinct(nodes.map { text($0.target.name) }, code: "42601")
+        let columns = nodes.map { text($0.target.name) }
+        try Self.requireDistinct(columns, code: "42601")
+        try self.noteActions(after: .update(columns: Set(columns)), of: self.scopes.last![0].table)
         var parts: [String] = []
         var index = 0
         while index < nodes.count {
@@ -356,7 +368,7 @@ extension Translator {
             let isNumbered = table?.isAutoIncrement ?? false && column?.keyPlace == 1
             let relation = self.scopes.last?.first?.table ?? ""
             let next = "nextval(\(literal(quoted(NumberSequence.name(relation, name)))))"
-            return "\(quoted(name)) = \(column?.defaultValue ?? (isNumbered ? next : "NULL"))"
+            return "\(quoted(name)) = \(column.flatMap(self.sessionDefault) ?? (isNumbered ? next : "NULL"))"
         }
         if table?.alwaysNumbered.contains(name) ?? false {
             throw LanguageError(
@@ -389,8 +401,8 @@ extension Translator {
             let condition = try self.condition(statement.where_clause).map { " WHERE " + $0 } ?? ""
             if !from.isEmpty {
                 sql += " FROM " + from.joined(separator: ", ")
-            } else if self.subqueries > before {
-                // With FROM SQLite finds all rows and their new values first. Else a subquery would see some of them changed.
+            } else if self.subqueries > before || self.writes.actions[self.scopes.last![0].table] != nil {
+                // With FROM SQLite finds all rows and their new values first. Else some of them would be read after a change.
                 sql += " FROM (SELECT 1)"
             }
             sql += condition
@@ -400,29 +412,28 @@ extension Translator {
     }
 
     func delete(_ statement: PgQuery__DeleteStmt) throws -> Statement {
-        try self.change(
-            statement.relation, statement.with_clause, tag: "DELETE",
-            returning: list(statement.returning_list, statement.n_returning_list)
+        let table = self.name(statement.relation.pointee)
+        let returning = list(statement.returning_list, statement.n_returning_list)
+        func hasRowID() -> Bool { self.schema.tables[table]?.hasRowID ?? true }
+        let isHeld =
+            !returning.isEmpty && RowChange.delete.consequences(from: table, in: self.schema)[table] != nil
+            && hasRowID()
+        return try self.change(
+            statement.relation, statement.with_clause, tag: "DELETE", returning: returning, holdsDeletion: isHeld
         ) {
+            try self.noteActions(after: .delete, of: table, returnsRows: !returning.isEmpty)
             let target = try self.table(statement.relation.pointee, isTarget: true)
-            let table = self.scopes.last![0].table
             let reads = self.reads[table]
             let using = try self.relations(list(statement.using_clause, statement.n_using_clause), isFirst: false)
-            let condition = try self.condition(statement.where_clause)
+            let condition = try self.condition(statement.where_clause).map { " WHERE " + $0 } ?? ""
             let name = quoted(self.scopes.last![0].name)
             self.scopes[self.scopes.count - 1].removeSubrange(1...)
+            let rows = "SELECT \(name)._rowid_ FROM \(([target] + using).joined(separator: ", "))\(condition)"
+            if isHeld { return rows }
             // SQLite may have deleted rows already when it first evaluates a subquery.
-            let readsItself =
-                self.reads[table] != reads
-                && !SQLPiece.code(
-                    of: self.schema.tables[table]?.definition.uppercased() ?? "", contains: "WITHOUT ROWID")
-            guard using.isEmpty, !readsItself else {
-                return """
-                    DELETE FROM \(target) WHERE \(name)._rowid_ IN (SELECT \(name)._rowid_ FROM \
-                    \(([target] + using).joined(separator: ", "))\(condition.map { " WHERE " + $0 } ?? ""))
-                    """
-            }
-            return "DELETE FROM \(target)" + (condition.map { " WHERE " + $0 } ?? "")
+            let readsItself = self.reads[table] != reads && hasRowID()
+            return "DELETE FROM \(target)"
+                + (using.isEmpty && !readsItself ? condition : " WHERE \(name)._rowid_ IN (\(rows))")
         }
     }
 }

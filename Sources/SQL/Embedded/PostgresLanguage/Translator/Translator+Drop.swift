@@ -156,6 +156,7 @@ extension Translator {
         var result = Statement(
             action: .run(writes: true), sql: (order + rest).map { "DELETE FROM \(quoted($0))" } + restarts,
             tag: "TRUNCATE TABLE", columns: [])
+        result.disabledTriggers = [.user]
         result.redefinitions =
             removal.redefinitions()
             + removal.definitions.keys.sorted().map {

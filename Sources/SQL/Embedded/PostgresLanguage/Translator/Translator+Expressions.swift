@@ -55,7 +55,7 @@ extension Translator {
                 return Expression(try Constant.text(text).cast(to: type).sql, type)
             }
             // A parameter with the length would not be cut to it.
-            let isCut = type.kind == .varchar || type.kind == .bpchar && type.isArray
+            let isCut = type.kind == .varchar || type.kind == .bpchar
             let expected = isCut ? PostgresType(type.kind, isArray: type.isArray) : type
             return self.cast(try self.expression(cast.arg, expecting: expected), to: type)
         case PG_QUERY__NODE__NODE_A_EXPR: return try self.operation(value.a_expr.pointee)

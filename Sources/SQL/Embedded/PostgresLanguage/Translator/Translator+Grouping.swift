@@ -17,15 +17,7 @@ extension Translator {
         // A function that gives rows is there once.
         let before = (self.hoisted, self.unnested)
         defer { (self.hoisted, self.unnested) = before }
-        self.grouping.keys = Set(
-            try keys.map { key in
-                let isColumn = key.kind == PG_QUERY__NODE__NODE_COLUMN_REF
-                let name = isColumn ? strings(key.columnReference.fields, key.columnReference.n_fields).last ?? "" : ""
-                // A name means a column first, then one of the result.
-                let isKnown = self.scopes.joined().contains { $0.columns?.contains { $0.name == name } ?? true }
-                let isResult = key.constantInteger != nil || isColumn && !isKnown
-                return try self.expression(isResult ? Self.meant(key, targets) : key).sql
-            })
+        self.grouping.keys = Set(try keys.map { try self.expression(self.groupedValue($0, targets)).sql })
         // SQLite would compute it once to group the rows, and again to show it.
         guard !self.grouping.keys.contains(where: self.isVolatile) else {
             throw LanguageError(
@@ -33,6 +25,13 @@ extension Translator {
                 hint: "Compute the value in a subquery, and use its column.")
         }
         self.grouping.isOpen = true
+    }
+
+    /// What a key of GROUP BY stands for. A name means a column first, then one of the result.
+    func groupedValue(_ key: Node, _ targets: [Node]) -> Node {
+        let name = strings(key.columnReference.fields, key.columnReference.n_fields).last
+        let isKnown = self.scopes.joined().contains { $0.columns?.contains { $0.name == name } ?? true }
+        return name != nil && isKnown ? key : Self.meant(key, targets)
     }
 
     func checkGrouping(_ statement: PgQuery__SelectStmt) throws {

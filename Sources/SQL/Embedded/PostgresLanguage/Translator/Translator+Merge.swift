@@ -60,7 +60,13 @@ extension Translator {
             SELECT pg_refuse('21000', 'MERGE command cannot affect row a second time') FROM \(Self.plan) WHERE r NOTNULL \
             GROUP BY r HAVING count(*) > 1
             """)
-        sql += clauses.enumerated().compactMap { self.change(name, $1, "k = \($0)") }
+        // A cascade must not reach rows that another clause moves away from it.
+        let deletesLast = RowChange.delete.consequences(from: name, in: self.schema)[name] != nil
+        let last = clauses.indices.filter {
+            deletesLast && clauses[$0].clause.command_type == PG_QUERY__CMD_TYPE__CMD_DELETE
+        }
+        let order = clauses.indices.filter { !last.contains($0) } + last
+        sql += order.compactMap { self.change(name, clauses[$0], "k = \($0)") }
         // So many rows the client is told.
         sql += ["DELETE FROM \(Self.plan)", "DROP TABLE \(Self.plan)"]
         var result = Statement(
@@ -81,7 +87,7 @@ extension Translator {
     ) throws -> [(column: String, value: String)] {
         let targets = list(clause.target_list, clause.n_target_list).map(\.target)
         func value(_ node: Node, _ column: Schema.Column) throws -> String {
-            guard node.kind != PG_QUERY__NODE__NODE_SET_TO_DEFAULT else { return column.defaultValue ?? "NULL" }
+            guard node.kind != PG_QUERY__NODE__NODE_SET_TO_DEFAULT else { return self.sessionDefault(column) ?? "NULL" }
             let sql = try self.coerce(try self.expression(node, expecting: column.type), to: column.type).sql
             return column.name == table.integerKey?.name ? Self.given(sql, column) : sql
         }
@@ -133,7 +139,9 @@ extension Translator {
         case PG_QUERY__CMD_TYPE__CMD_DELETE:
             return "DELETE FROM \(quoted(table)) WHERE _rowid_ IN (SELECT r FROM \(Self.plan) WHERE \(condition))"
         case PG_QUERY__CMD_TYPE__CMD_INSERT:
-            guard !clause.values.isEmpty else { return "INSERT INTO \(quoted(table)) DEFAULT VALUES" }
+            guard !clause.values.isEmpty else {
+                return "INSERT INTO \(quoted(table)) (_rowid_) SELECT NULL FROM \(Self.plan) WHERE \(condition)"
+            }
             let values = clause.values.map(\.name).joined(separator: ", ")
             return "INSERT INTO \(quoted(table)) (\(columns)) SELECT \(values) FROM \(Self.plan) WHERE \(condition)"
         default: return nil

@@ -102,15 +102,21 @@ extension Translator {
         let nodes = list(statement.target_list, statement.n_target_list)
         let gatherings = self.gatherings
         let absent = try set.map { set in
-            let present = try set.keys.map { try self.expression($0).sql }
-            return Set(try set.others.map { try self.expression($0).sql }).subtracting(present)
+            let present = try set.keys.map { try self.expression(self.groupedValue($0, nodes)).sql }
+            return Set(try set.others.map { try self.expression(self.groupedValue($0, nodes)).sql }).subtracting(
+                present)
         }
-        try self.openGrouping(set?.others ?? list(statement.group_clause, statement.n_group_clause), nodes)
+        let keys = set?.others ?? list(statement.group_clause, statement.n_group_clause)
+        try self.openGrouping(keys, nodes)
         self.ungrouped = absent
         let targets = try self.targets(nodes, isRecursive: isRecursive)
-        if !(self.hoisted.isEmpty && self.unnested.isEmpty), self.gatherings > gatherings {
-            // PostgreSQL gathers first, and makes many rows of the result: here it is the other way round.
-            try self.requireGrouping(of: nodes, by: list(statement.group_clause, statement.n_group_clause))
+        let order = list(statement.sort_clause, statement.n_sort_clause)
+        if self.gatherings > gatherings || !keys.isEmpty {
+            try self.requireExpansion(in: keys.map { self.groupedValue($0, nodes) }, beside: "aggregates or windows")
+        }
+        if !firstOf.isEmpty, !order.isEmpty {
+            let sorted: [Node] = order.map { $0.sortKey.node }
+            try self.requireExpansion(in: (firstOf + sorted).map { Self.meant($0, nodes) }, beside: "DISTINCT ON")
         }
         if !self.unnested.isEmpty {
             self.hoisted.append(("json_each(pg_zip(\(self.unnested.joined(separator: ", "))))", Self.unnestedAlias))
@@ -119,7 +125,6 @@ extension Translator {
         guard self.hoisted.count <= 1 else {
             throw LanguageError.unsupported("two functions that return rows in one list")
         }
-        let order = list(statement.sort_clause, statement.n_sort_clause)
         var selection = targets.sql.isEmpty ? "NULL" : targets.sql
         let hasTies = statement.limit_option == PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_WITH_TIES
         if hasTies || !firstOf.isEmpty, order.contains(where: { $0.sortKey.node.constantInteger != nil }),
@@ -168,15 +173,17 @@ extension Translator {
         return Query(sql: sql, columns: columns, isSingle: from.isEmpty || isOneGroup)
     }
 
-    /// Where a function of the select list gives many rows, they have to be what is grouped by.
-    private func requireGrouping(of targets: [Node], by keys: [Node]) throws {
-        let names = targets.filter { $0.target.val.kind == PG_QUERY__NODE__NODE_FUNC_CALL }.map { text($0.target.name) }
-        let isGrouped = keys.contains { key in
-            if key.constantInteger != nil || key.kind == PG_QUERY__NODE__NODE_FUNC_CALL { return true }
-            return strings(key.columnReference.fields, key.columnReference.n_fields).last.map(names.contains) ?? false
+    /// Functions of the select list that return rows run before rows are grouped. PostgreSQL does that only for those in the keys.
+    private func requireExpansion(in keys: [Node], beside what: String) throws {
+        let (hoisted, unnested) = (self.hoisted, self.unnested)
+        guard !hoisted.isEmpty || !unnested.isEmpty else { return }
+        let grouping = self.grouping
+        defer { (self.hoisted, self.unnested, self.grouping) = (hoisted, unnested, grouping) }
+        (self.hoisted, self.unnested) = ([], [])
+        for key in keys { _ = try self.expression(key) }
+        guard self.hoisted.count >= hoisted.count, Set(self.unnested).isSuperset(of: unnested) else {
+            throw LanguageError.unsupported("a function that returns rows beside \(what)")
         }
-        guard !isGrouped else { return }
-        throw LanguageError.unsupported("a function that returns rows beside aggregates or windows")
     }
 
     /// `DISTINCT ON`: two more columns, a row's place among those that are alike, and its place in the whole result.
@@ -202,7 +209,11 @@ extension Translator {
         if let place = node.constantInteger, values.indices.contains(place - 1) { return values[place - 1].val }
         guard node.kind == PG_QUERY__NODE__NODE_COLUMN_REF else { return node }
         let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
-        return values.first { fields.count == 1 && text($0.name) == fields[0] }?.val ?? node
+        let named = values.first { target in
+            let isDerived = text(target.name).isEmpty && target.val.kind != PG_QUERY__NODE__NODE_COLUMN_REF
+            return fields.count == 1 && (isDerived ? Self.name(of: target.val) : text(target.name)) == fields[0]
+        }
+        return named?.val ?? node
     }
 
     /// The rows of a query that has two more columns, in their order.

@@ -36,7 +36,8 @@ extension Translator {
                 }.map { [text($0.colname)] }
         }
         self.newKeys = (
-            name, keys(PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY).first ?? [], keys(PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE)
+            name, isTemporary, keys(PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY).first ?? [],
+            keys(PG_QUERY__CONSTR_TYPE__CONSTR_UNIQUE)
         )
         self.scopes.append([
             Relation(
@@ -189,13 +190,14 @@ extension Translator {
         let (hasChecks, hasGenerated) = (clause.options & 1 << 2 != 0, clause.options & 1 << 4 != 0)
         let definition = TableDefinition(table.definition)
         let all = (definition?.columns.flatMap(\.constraints) ?? []) + (definition?.constraints ?? [])
-        var constraints = all.filter { hasChecks && $0.kind == .check && !($0.name?.hasPrefix("type ") ?? false) }.map(
+        var constraints = all.filter { hasChecks && $0.kind == .check && !$0.isTypeCheck }.map(
             \.sql)
         let key = table.key
         let isOwnKey = key.count == 1 && table.column(key[0])!.type.isInteger
         let columns = table.columns.map { column in
             if hasIndexes, isOwnKey, column.name == key[0] {
                 return "\(quoted(column.name)) INTEGER CONSTRAINT \(quoted(column.type.kind.rawValue)) PRIMARY KEY"
+                    + (Self.check(quoted(column.name), column.type, isOwnKey: true).map { " " + $0 } ?? "")
             }
             var sql = "\(quoted(column.name)) \(column.type.ofNewColumn.column)"
             if column.isNotNull || column.keyPlace > 0 { sql += " NOT NULL" }
@@ -331,14 +333,14 @@ extension Translator {
             }
         }
         if let identity, text(identity.generated_when) == "a" { sql += " " + Schema.Table.alwaysNumbered }
-        if let check = Self.check(quoted(name), type), !isOwnKey { sql += " " + check }
+        if let check = Self.check(quoted(name), type, isOwnKey: isOwnKey) { sql += " " + check }
         return (sql, isOwnKey, sequence)
     }
 
     /// PostgreSQL refuses a value of another type than the column's, SQLite keeps it. The name tells the server what error
     /// it is.
-    static func check(_ column: String, _ type: PostgresType) -> String? {
-        guard !type.isArray else { return nil }
+    static func check(_ column: String, _ type: PostgresType, isOwnKey: Bool = false) -> String? {
+        guard !type.isArray, !(isOwnKey && type.kind == .int8) else { return nil }
         let condition: String
         switch type.kind {
         case .bool: condition = "\(column) IN (0, 1)"
@@ -361,12 +363,16 @@ extension Translator {
         if let folded = try Self.folded(inner, as: type) {
             return "(\(type.isLong ? Self.exact(folded) : folded.sql))"
         }
-        let value = try self.withoutOverflowChecks { try self.expression(node, expecting: type) }
-        let sql = Volatile.unmarked(try self.coerce(value, to: type).sql)
+        func translated() throws -> String {
+            let value = try self.withoutOverflowChecks { try self.expression(node, expecting: type) }
+            return Volatile.unmarked(try self.coerce(value, to: type).sql)
+        }
+        let sql = try translated()
         switch sql {
         case "pg_now()": return "(\(Catalog.defaults["now()"]!))"
         case "substr(pg_now(), 1, 10)": return "(\(Catalog.defaults["CURRENT_DATE"]!))"
         case "gen_random_uuid()": return "(\(Catalog.defaults["gen_random_uuid()"]!))"
+        case _ where Self.readsClock(sql) && !self.isNow(sql, as: type): return "(\(try self.zoned(true, translated)))"
         default: return "(\(sql))"
         }
     }
@@ -390,7 +396,7 @@ extension Translator {
             var sql = prefix
             if onTable { sql += "FOREIGN KEY \(names(constraint.fk_attrs, constraint.n_fk_attrs)) " }
             let columns = try self.referred(constraint).map(quoted).joined(separator: ", ")
-            sql += "REFERENCES \(quoted(self.name(constraint.pktable.pointee))) (\(columns))"
+            sql += "REFERENCES \(quoted(self.referredTable(constraint))) (\(columns))"
             let actions = ["c": "CASCADE", "n": "SET NULL", "d": "SET DEFAULT", "r": "RESTRICT"]
             if let action = actions[text(constraint.fk_upd_action)] { sql += " ON UPDATE \(action)" }
             if let action = actions[text(constraint.fk_del_action)] { sql += " ON DELETE \(action)" }
@@ -402,9 +408,21 @@ extension Translator {
         }
     }
 
+    /// The table that is being created is on the search path already.
+    func referredTable(_ constraint: PgQuery__Constraint) -> String {
+        let relation = constraint.pktable.pointee
+        let plain = text(relation.relname)
+        guard let new = self.newKeys, text(relation.schemaname).isEmpty, self.schema.temporary[plain] == nil else {
+            return self.name(relation)
+        }
+        let candidates = new.isTemporary ? [plain] : self.schema.knownPath.map { QualifiedName.full($0, plain) }
+        let first = candidates.first { $0 == new.table || self.kind(of: $0) != nil }
+        return first == new.table ? new.table : self.name(relation)
+    }
+
     /// The columns that a foreign key refers to, of which there has to be a key.
     private func referred(_ constraint: PgQuery__Constraint) throws -> [String] {
-        let name = self.name(constraint.pktable.pointee)
+        let name = self.referredTable(constraint)
         let given = strings(constraint.pk_attrs, constraint.n_pk_attrs)
         let primary: [String]
         let unique: [[String]]

@@ -9,7 +9,26 @@ extension Translator {
     // MARK: Time zones
 
     /// Moments are kept in UTC: functions tell what the session's clocks show.
-    var isZoned: Bool { !self.zone.isUTC && !self.definesSchema }
+    var isZoned: Bool { self.zoneOverride ?? (!self.zone.isUTC && !self.definesSchema) }
+
+    /// Translates for the zone of whichever session evaluates the result, or else for UTC.
+    func zoned<Result>(_ isZoned: Bool, _ body: () throws -> Result) rethrows -> Result {
+        let before = self.zoneOverride
+        self.zoneOverride = isZoned
+        defer { self.zoneOverride = before }
+        return try body()
+    }
+
+    static func readsClock(_ sql: String) -> Bool {
+        ["pg_now()", "pg_clock()"].contains { SQLPiece.code(of: sql, contains: $0) }
+    }
+
+    /// Whether a stored default is just the current time, as a value of its column's type.
+    func isNow(_ sql: String, as type: PostgresType) -> Bool {
+        guard type.isMoment else { return false }
+        let now = self.zoned(false) { self.cast(Expression("pg_now()", .timestamptz), to: type) }
+        return sql == now.sql || sql == Catalog.defaults["now()"]
+    }
 
     /// What the session's clocks show at a moment.
     func local(_ moment: Expression) -> Expression {

@@ -9,6 +9,8 @@ struct Writes {
     var tables: [String: Bool] = [:]
     /// Those of `tables` that a later part reads.
     var read: [String: Bool] = [:]
+    /// What the actions of foreign keys have done to each table.
+    var actions: [String: Set<RowChange>] = [:]
 }
 
 /// WITH. In PostgreSQL all parts of a statement see the same snapshot, and each is evaluated once. SQLite has no writes in WITH, so
@@ -36,7 +38,11 @@ extension Translator {
                 throw LanguageError.unsupported("\(table.cycle_clause == nil ? "SEARCH" : "CYCLE") in WITH")
             }
             if Self.isWrite(table) {
+                let first = self.held.count
                 var change = try self.change(in: table.ctequery)
+                for place in first..<self.held.count {
+                    self.held[place].sql = [prefix(parts) + self.held[place].sql[0]]
+                }
                 self.commonTables[name] = .some(Self.renamed(change.columns, by: table))
                 change.sql = [prefix(parts) + change.sql[0]]
                 parts.append(try self.hold(change, as: name))
@@ -161,6 +167,36 @@ extension Translator {
         }
         let list = values.isEmpty ? "NULL" : values.joined(separator: ", ")
         return "SELECT \(list) FROM json_each(pg_held_rows(\(key), \(max(1, columns.count)))) h"
+    }
+
+    // MARK: Actions of foreign keys
+
+    /// Refuses a change that would miss rows, because the actions after an earlier part have reached them first.
+    func noteActions(after change: RowChange, of name: String, returnsRows: Bool = false) throws {
+        if let earlier = self.writes.actions[name], returnsRows || earlier.union([change]) != [.delete] {
+            throw LanguageError(
+                "0A000", "changing \"\(name)\" after a foreign key's action in the same statement is not supported",
+                hint: "Change the referring rows first, or use two statements.")
+        }
+        self.writes.actions.merge(change.consequences(from: name, in: self.schema)) { $0.union($1) }
+    }
+
+    /// A DELETE whose actions come back to its table. What it returns is computed before any row goes.
+    /// - Parameter rows: a query for their rowids.
+    /// - Returns: a query for what it returns.
+    func holdDeletion(
+        of rows: String, from name: String, with prefix: String, returning targets: String, _ columns: [OutputColumn]
+    ) -> String {
+        let table = (self.schema.temporary[name] == nil ? "main." : "temp.") + quoted(name)
+        let numbered = columns.indices.map { OutputColumn(name: "c\($0)") }
+        let held = Self.heldRows("\(self.held.count)", numbered + [OutputColumn(name: "r")])
+        let query = "\(prefix)SELECT \(targets), _rowid_ FROM \(table) WHERE _rowid_ IN (\(rows))"
+        var deletion = Statement(
+            action: .run(writes: true), sql: ["DELETE FROM \(table) WHERE _rowid_ IN (SELECT r FROM (\(held)))"],
+            tag: "DELETE")
+        deletion.table = name
+        self.held += [Statement(action: .run(writes: false), sql: [query], tag: "SELECT"), deletion]
+        return "\(prefix)SELECT \(numbered.map(\.name).joined(separator: ", ")) FROM (\(held))"
     }
 
     // MARK: Former rows

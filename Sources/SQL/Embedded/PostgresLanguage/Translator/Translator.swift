@@ -117,6 +117,8 @@ package struct Statement: Sendable {
     package var countsRows = false
     /// The table that is changed.
     package var table: String?
+    /// What must not fire, as the statement rewrites rows that PostgreSQL would neither update nor delete.
+    package var disabledTriggers: [DisabledTriggers] = []
     /// The sequence that an INSERT draws from, where SQLite numbers the rows itself.
     package var draws: String?
     /// It leaves the key of some row to SQLite.
@@ -154,6 +156,8 @@ final class Translator {
     let zone: Zone
     /// What is kept in the schema means the same to every session: there, moments are in UTC.
     var definesSchema = false
+    /// See `zoned(_:_:)`.
+    var zoneOverride: Bool?
     /// The query is kept as that of a materialized view.
     var storesQuery = false
     var checksOverflow = true
@@ -222,7 +226,7 @@ final class Translator {
     /// Asked now and then whether the client still waits.
     var isCancelled: () -> Bool = { false }
     /// Of the table that is being created: columns whose values tell its rows apart.
-    var newKeys: (table: String, primary: [String], unique: [[String]])?
+    var newKeys: (table: String, isTemporary: Bool, primary: [String], unique: [[String]])?
     /// Tables that are changed, with foreign keys to what is gone.
     lazy var repairs = Removal(self.schema)
     private var depth = 0

@@ -95,6 +95,7 @@ extension Translator {
             type.labels.insert(new, at: place)
         } else {
             type.labels[try place(of: old)] = new
+            result.disabledTriggers = DisabledTriggers.allCases
             result.sql = self.schema.users(of: type.name).map { table, column in
                 """
                 UPDATE \(quoted(table)) SET \(quoted(column)) = \(literal(new)) WHERE \(quoted(column)) = \(literal(old))
@@ -157,7 +158,10 @@ extension Translator {
                     definition.columns[at].constraints[place].tokens = ["DEFAULT", "(\(literal(renaming.new)))"]
                     isChanged = true
                 }
-                if isChanged { result.redefinitions.append(.init(table: name, definition: definition.sql, place: 0)) }
+                // After the updates: rows that are older than their column read its default.
+                if isChanged {
+                    result.redefinitions.append(.init(table: name, definition: definition.sql, place: users.count))
+                }
             }
         }
     }

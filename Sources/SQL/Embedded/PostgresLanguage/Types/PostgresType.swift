@@ -92,6 +92,11 @@ package struct PostgresType: Hashable, Sendable {
         }
     }
 
+    /// What an argument for a parameter of this type is converted to. No text is cut, and no time is rounded.
+    package var ofArgument: PostgresType {
+        self.isTextual && self.length != nil ? PostgresType(self.kind, isArray: self.isArray) : self.withoutPrecision
+    }
+
     /// Of `varchar(n)` and `char(n)`.
     static let maxLength = 10_485_760
 

@@ -61,15 +61,12 @@ final class ClientStream: @unchecked Sendable {
     /// Nil: no limit. Beyond it, reading throws.
     var allowance: Allowance?
 
-    /// Waits for one.
-    func byte() throws -> UInt8 {
-        let byte = try self.peek()
-        self.received.removeFirst()
-        return byte
-    }
+    /// Asked now and then while the client makes no progress, with the milliseconds so far. True ends the connection.
+    typealias StallCheck = (Int) -> Bool
+    private static let stallCheckMilliseconds = 500
 
     /// Waits for so many bytes.
-    func read(_ count: Int) throws -> [UInt8] {
+    func read(_ count: Int, givesUp: StallCheck = { _ in false }) throws -> [UInt8] {
         var bytes: [UInt8] = []
         // More than that is only a claim until it comes.
         bytes.reserveCapacity(min(count, self.buffer.count))
@@ -78,8 +75,17 @@ final class ClientStream: @unchecked Sendable {
             bytes.append(contentsOf: self.buffer[part])
             self.received.removeFirst(part.count)
             if bytes.count == count { return bytes }
-            _ = try self.receive(within: 0)
+            var stalled = 0
+            while try !self.receive(within: Self.stallCheckMilliseconds) { try self.noteStall(&stalled, givesUp) }
         }
+    }
+
+    private func noteStall(_ milliseconds: inout Int, _ givesUp: StallCheck) throws {
+        milliseconds += Self.stallCheckMilliseconds
+        guard givesUp(milliseconds) else { return }
+        // In the middle of a message, the conversation cannot go on.
+        self.shutDown()
+        throw Closed()
     }
 
     /// Waits until there is something to read, or the connection has ended.
@@ -149,28 +155,34 @@ final class ClientStream: @unchecked Sendable {
     }
 
     /// Sends bytes, and waits while the client does not take them.
-    func write(_ bytes: [UInt8]) throws {
+    func write(_ bytes: [UInt8], givesUp: StallCheck = { _ in false }) throws {
         try bytes.withUnsafeBytes { bytes in
-            guard self.isEncrypted else { return try self.send(bytes) }
+            guard self.isEncrypted else { return try self.send(bytes, givesUp: givesUp) }
             try self.encryption.withLock { encryption in
                 guard let encryption else { throw Closed() }
                 var rest = bytes[...]
                 while !rest.isEmpty {
                     // Not all at once: it would be in memory twice.
                     try encryption.write(UnsafeRawBufferPointer(rebasing: rest.prefix(Self.pieceBytes)))
-                    try encryption.takeOutput { try self.send($0) }
+                    try encryption.takeOutput { try self.send($0, givesUp: givesUp) }
                     rest = rest.dropFirst(Self.pieceBytes)
                 }
             }
         }
     }
 
-    private func send(_ bytes: UnsafeRawBufferPointer) throws {
-        var sent = 0
+    private func send(_ bytes: UnsafeRawBufferPointer, givesUp: StallCheck = { _ in false }) throws {
+        let flags = Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)
+        var (sent, stalled) = (0, 0)
         while sent < bytes.count {
-            let count = Glibc.send(self.socket, bytes.baseAddress! + sent, bytes.count - sent, Int32(MSG_NOSIGNAL))
-            guard count >= 0 || errno == EINTR else { throw Closed() }
-            sent += max(0, count)
+            let count = Glibc.send(self.socket, bytes.baseAddress! + sent, bytes.count - sent, flags)
+            if count >= 0 {
+                (sent, stalled) = (sent + count, 0)
+                continue
+            }
+            guard errno == EINTR || errno == EAGAIN else { throw Closed() }
+            var room = pollfd(fd: self.socket, events: Int16(POLLOUT), revents: 0)
+            if poll(&room, 1, Int32(Self.stallCheckMilliseconds)) == 0 { try self.noteStall(&stalled, givesUp) }
         }
     }
 

@@ -13,7 +13,7 @@ extension PostgresSession {
             self.enforceTriggers(of: copy.table)
             self.sql.lastKey = 0
             try self.copyIn(copy.sql, into: copy.table, columns, format)
-            if copy.drawsKey { self.noteKey(of: copy.table) }
+            if copy.drawsKey { try self.noteKey(of: copy.table) }
         } else {
             try self.sql.reserveDraws()
             try self.copyOut(copy.sql, columns, format)

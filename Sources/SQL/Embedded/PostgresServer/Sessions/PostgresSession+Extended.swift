@@ -101,7 +101,6 @@ extension PostgresSession {
         default:
             if self.block == .implicit { try self.endImplicit() }
             if self.block == .idle { self.portals = [:] }
-            self.unit = []
             try self.ready()
         }
     }

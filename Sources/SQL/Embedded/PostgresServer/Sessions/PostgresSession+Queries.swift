@@ -154,6 +154,8 @@ extension PostgresSession {
             // PostgreSQL's grammar refuses it. Where SQLite's takes it, it is SQLite's.
             guard let own = try? self.sql.statement(text), own.isAll(of: text) else { throw error }
             let words = text.split { $0.isWhitespace }.prefix(2).map { $0.uppercased() }
+            // The session would not know what became of its transaction.
+            guard !["COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE"].contains(words[0]) else { throw error }
             statement.action = .run(writes: !own.isReadOnly)
             statement.countsRows = own.columnCount > 0 || ["INSERT", "REPLACE", "UPDATE", "DELETE"].contains(words[0])
             // Clients read a word and a number where rows are counted.
@@ -295,7 +297,10 @@ extension PostgresSession {
             if case .execute = target.statement.action {
                 throw PostgresError("0A000", "EXECUTE of a prepared EXECUTE is not supported")
             }
-            let values = try self.evaluate(arguments, as: target)
+            guard arguments.count == target.parameterCount || target.parameterCount == 0 else {
+                throw PostgresError("42601", "wrong number of parameters for prepared statement \"\(name)\"")
+            }
+            let values = try self.arguments(of: prepared, for: target)
             try self.execute(target, values, formats: formats, describes: describes)
         case .deallocate(let name):
             if let name, self.statements.removeValue(forKey: ExactText(name)) == nil {
@@ -313,6 +318,7 @@ extension PostgresSession {
             self.sql.isPinned = self.settings.isPinned
             self.complete(statement.tag)
         case .characterize(let characteristics, let ofSession):
+            if !ofSession { self.beginUnit() }
             try self.characterize(characteristics, ofSession: ofSession)
             self.complete(statement.tag)
         case .show(let name): try self.show(name, describes)
@@ -366,7 +372,7 @@ extension PostgresSession {
             })
         // Here a failure is an ordinary error. In `flush` it ends the session.
         if self.block == .open, rows > 0 { try self.sql.reserveDraws() }
-        let changes = statement.tag == "SELECT" && hasColumns ? rows : self.sql.changes
+        let changes = (statement.tag == "SELECT" || statement.tag == "DELETE") && hasColumns ? rows : self.sql.changes
         self.complete(statement.countsRows ? "\(statement.tag) \(changes)" : statement.tag)
     }
 
@@ -436,7 +442,7 @@ extension PostgresSession {
         _ text: String, of part: Statement, _ values: [SQLValue], begin: () -> Void = {},
         row: (SQLiteStatement) throws -> Void = { _ in }
     ) throws {
-        self.enforceTriggers(of: part.table)
+        self.enforceTriggers(of: part.table, without: part.disabledTriggers)
         guard let statement = try self.sql.statement(text) else { return }
         defer { statement.reset() }
         for (place, value) in values.enumerated() where place < statement.parameterCount {
@@ -448,7 +454,7 @@ extension PostgresSession {
             func steps() throws {
                 // An INSERT has made all its rows when it returns the first.
                 var hasRow = try statement.step()
-                if part.drawsKey, let table = part.table { self.noteKey(of: table) }
+                if part.drawsKey, let table = part.table { try self.noteKey(of: table) }
                 while hasRow {
                     if self.sql.isWriting { self.hasUncommittedRows = true }
                     try row(statement)
@@ -469,15 +475,19 @@ extension PostgresSession {
         if let sequence = part.draws, self.sql.lastKey != 0 { self.facts.drawn.draw(self.sql.lastKey, of: sequence) }
     }
 
-    /// SQLite has numbered the table's newest row, if there is one.
-    func noteKey(of table: String) {
+    /// SQLite may have numbered new rows of the table. The last row need not be one of them.
+    func noteKey(of table: String) throws {
         guard self.sql.lastKey != 0, self.schema?.1.temporary[table] == nil else { return }
-        self.sql.noteDraw(self.sql.lastKey, step: 1, of: SequenceCounter(table: table, isKey: true))
+        var key = self.sql.lastKey
+        if case .integer(let highest) = try self.value(of: "SELECT max(_rowid_) FROM \(SQLText.quoted(table))") {
+            key = max(key, highest)
+        }
+        self.sql.noteDraw(key, step: 1, of: SequenceCounter(table: table, isKey: true))
     }
 
     /// Before a statement runs, which changes this table or none.
-    func enforceTriggers(of table: String?) {
-        let disabled = table.flatMap { self.schema?.1.tables[$0]?.disabledTriggers } ?? []
+    func enforceTriggers(of table: String?, without others: [DisabledTriggers] = []) {
+        let disabled = others + (table.flatMap { self.schema?.1.tables[$0]?.disabledTriggers } ?? [])
         self.sql.enforce(triggers: !disabled.contains(.user), foreignKeys: !disabled.contains(.foreignKeys))
     }
 
@@ -545,17 +555,21 @@ extension PostgresSession {
         self.out.message("C") { $0.string(tag) }
     }
 
-    /// EXECUTE's arguments are expressions.
-    private func evaluate(_ arguments: [String], as target: Prepared) throws -> [SQLValue] {
-        guard !arguments.isEmpty else { return [] }
+    /// EXECUTE's arguments are expressions. They are translated again, now that the types of the parameters are known.
+    private func arguments(of call: Prepared, for target: Prepared) throws -> [SQLValue] {
+        guard target.parameterCount > 0 else { return [] }
         if self.block == .idle { try self.sql.beginReading() }
+        let types = Dictionary(
+            uniqueKeysWithValues: (1...target.parameterCount).map { ($0, target.parameter($0).ofArgument) })
+        guard case .execute(_, let arguments)? = try self.translate(call.text, types)?.statement.action else {
+            return []
+        }
         guard let statement = try self.sql.statement("SELECT " + arguments.joined(separator: ", ")) else { return [] }
         defer { statement.reset() }
         guard try statement.step() else { return [] }
         return try arguments.indices.map { index in
             SQLValue(
-                try statement[column: index].constant.cast(
-                    to: target.parameter(index + 1), in: self.settings.zone.zone))
+                try statement[column: index].constant.cast(to: types[index + 1] ?? .text, in: .utc))
         }
     }
 }

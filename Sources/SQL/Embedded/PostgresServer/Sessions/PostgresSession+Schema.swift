@@ -27,7 +27,7 @@ extension PostgresSession {
         return version
     }
 
-    private func value(of query: String) throws -> SQLValue {
+    func value(of query: String) throws -> SQLValue {
         guard let statement = try self.sql.statement(query) else { throw PostgresError("XX000", "no schema") }
         defer { statement.reset() }
         _ = try statement.step()

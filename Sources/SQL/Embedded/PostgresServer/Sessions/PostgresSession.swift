@@ -224,12 +224,12 @@ final class PostgresSession {
             if let mailbox { mailbox.whileSilent(self.awaitClient) } else { self.awaitClient() }
         }
         self.isBetweenQueries = false
-        let kind = try self.stream.byte()
-        let length = try (0..<4).reduce(0) { length, _ in try length << 8 | Int(self.stream.byte()) }
+        let head = try self.stream.read(5, givesUp: self.isInTheWay)
+        let length = head.dropFirst().reduce(0) { $0 << 8 | Int($1) }
         guard length >= 4, length <= (self.sql == nil ? Self.maxLoginBytes : Self.maxMessageBytes) else {
             throw ProtocolViolation(message: "invalid message length")
         }
-        return ClientMessage(kind: kind, body: try self.stream.read(length - 4))
+        return ClientMessage(kind: head[0], body: try self.stream.read(length - 4, givesUp: self.isInTheWay))
     }
 
     /// A pool's connection may be silent for days, and is not to keep the pages of before.
@@ -246,15 +246,21 @@ final class PostgresSession {
     private static let maxIdleWhileWriting = 5000
     private static let maxIdleWhileWorking = 3_600_000
 
+    private func isInTheWay(after milliseconds: Int) -> Bool {
+        guard let sql = self.sql, sql.isWriting else { return false }
+        return milliseconds >= (self.claimsWork ? Self.maxIdleWhileWorking : Self.maxIdleWhileWriting)
+            && sql.database.isWaitedFor
+    }
+
     /// Waits for the client's next message. One that has forgotten its transaction would keep all others from writing.
     private func endIdleness() throws {
         guard self.block != .idle, !self.stream.hasUnread else { return }
         let limit = self.settings.idleDeadline
-        let patience = Deadline.after(
-            milliseconds: self.claimsWork ? Self.maxIdleWhileWorking : Self.maxIdleWhileWriting)
+        var silence = 0
         // Looked at again and again, as the others may come later.
         while !self.stream.awaitBytes(milliseconds: 500) {
-            let isInTheWay = .now >= patience && self.sql.isWriting && self.sql.database.isWaitedFor
+            silence += 500
+            let isInTheWay = self.isInTheWay(after: silence)
             guard isInTheWay || .now >= limit else { continue }
             throw PostgresError(
                 "25P03", "terminating connection due to idle-in-transaction timeout",
@@ -279,7 +285,7 @@ final class PostgresSession {
         // What is left of a COPY that ended with an error.
         case UInt8(ascii: "d"), UInt8(ascii: "c"), UInt8(ascii: "f"): if !self.skipsToSync { self.request = nil }
         case UInt8(ascii: "F"):
-            PostgresError("0A000", "function calls by message are not supported; SELECT").write(to: &self.out)
+            try self.tell(self.fail(PostgresError("0A000", "function calls by message are not supported; SELECT")))
             try self.ready()
         default: throw ProtocolViolation(message: "invalid frontend message type \(message.kind)")
         }
@@ -294,7 +300,7 @@ final class PostgresSession {
             // The answers are dropped, so the conversation cannot go on.
             do { try self.sql.reserveDraws() } catch { throw ClientStream.Closed() }
         }
-        try self.stream.write(self.out.bytes)
+        try self.stream.write(self.out.bytes, givesUp: self.isInTheWay)
     }
 
     /// Rows go out as they come, except what an implicit transaction that writes has to say: that waits for its commit.
@@ -330,6 +336,7 @@ final class PostgresSession {
             self.block == .open
                 ? "idle in transaction" : self.block == .failed ? "idle in transaction (aborted)" : "idle")
         try self.flush()
+        self.unit = []
         self.isPastReturn = false
         self.isBetweenQueries = true
     }
