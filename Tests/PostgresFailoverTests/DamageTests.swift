@@ -137,6 +137,38 @@ import Testing
         #expect(self.record.losses.map(\.lostBytes) == (commits > 0 ? [10] : []))
     }
 
+    /// A replies up to 90 without its standbys, and then within a record.
+    mutating func runAheadAndFail() {
+        var quorum = self.record.quorum
+        quorum.lag = 1 << 20
+        self.record.apply(.count(epoch: self.record.epoch, quorum: quorum))
+        var primacy = Primacy(self.record, fork: 10)
+        _ = primacy.next(self.record, in: self.all, now: self.now)
+        primacy.standby(b, flushed: 40, replayed: 40)
+        for lsn in [90, WALReader.pageBytes] { _ = primacy.release(lsn) }
+        self.report(a) { $0.exposed = primacy.exposed }
+        self.depose()
+    }
+
+    @Test(arguments: [40, 60, 90] as [LSN])
+    mutating func aPrimaryCountsItsLossOnlyIfItCanReadAllThatItExposed(end: LSN) {
+        self.runAheadAndFail()
+        for node in [b, c] { self.step(node, at: 40, isContinuous: true, up: [2, 3]) }
+        self.serve(fork: 40)
+        self.record.apply(.lost(term: 2, bytes: end - 40, surplus: Surplus(node: a, commits: 0)))
+        let step = self.step(a, at: end)
+        let lost: LSN = end < 90 ? 50 : 0
+        #expect((step == .clone) == (lost > 0))
+        #expect(self.record.losses.last?.lostBytes == lost)
+    }
+
+    @Test mutating func aPrimaryThatSucceedsItselfWithLessThanItExposedHasLostThat() {
+        self.runAheadAndFail()
+        for (node, lsn) in [(a, 60), (b, 40), (c, 40)] as [(Int, LSN)] { self.step(node, at: lsn) }
+        self.serve(fork: 60)
+        #expect(self.record.losses.last?.lostBytes == 30)
+    }
+
     @Test mutating func rule11ACopyIsDeletedForRoomOnlyOutsideTheQuorum() {
         var needs = Supervisor.Needs()
         needs.roomForClone = .instead

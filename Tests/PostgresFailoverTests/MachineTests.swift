@@ -43,6 +43,14 @@ import Testing
         #expect(self.machine.record.nodes[1]?.isWithdrawn == true)
     }
 
+    @Test func anEntryOfVersion8HasItsOldEffect() {
+        let report = Self.commands[0].replacing(#""bytes":0"#, with: #""bytes":0,"exposed":{"timeline":2,"lsn":50}"#)
+        _ = self.apply(report, version: 8)
+        #expect(self.machine.record.exposed == nil && self.machine.record.nodes[1]?.exposed == nil)
+        _ = self.apply(report, version: 9)
+        #expect(self.machine.record.exposed?.lsn == 50)
+    }
+
     @Test func rule6AReadShowsThatTheTermHasEnded() {
         #expect(self.apply(#"{"depose":{"term":2}}"#) == [1])
         var call = Call()

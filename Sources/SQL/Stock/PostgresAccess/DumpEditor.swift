@@ -4,6 +4,7 @@ package struct DumpEditor {
     package private(set) var owners: Set<String> = []
     private let presentSchemas: Set<[UInt8]>
     private let monitoringFunctions: [String]
+    private var path = RestorePath()
 
     /// - Parameter presentSchemas: those that the administrator's extensions have created.
     package init(presentSchemas: [String], monitoringFunctions: [String]) {
@@ -18,8 +19,6 @@ package struct DumpEditor {
         // Without an owner it stays with the restorer, and goes to the common owner in the end.
         if [Role.superuser, Role.operators].contains(owner) { entry.owner = [] }
         switch entry.kind {
-        // An empty path protects a superuser, and would break every function that names a table without its schema.
-        case "SEARCHPATH": entry.definition = Array("RESET search_path;\n".utf8)
         // The header has these.
         case "ACL" where entry.isGrant(onOneOf: self.monitoringFunctions): entry.omit()
         case "ACL": entry.definition = entry.definition.map(Self.withRoleInsteadOfSession)
@@ -30,6 +29,7 @@ package struct DumpEditor {
         case "COMMENT" where name.starts(with: "EXTENSION ".utf8) || self.isPresentSchema(name): entry.definition = []
         default: break
         }
+        self.path.set(in: &entry)
     }
 
     private func isPresentSchema(_ object: [UInt8]) -> Bool {

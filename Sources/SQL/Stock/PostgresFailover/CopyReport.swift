@@ -40,10 +40,19 @@ package struct CopyReport: Codable, Equatable, Sendable {
     package var slots: [String]?
     package var lostSlots: [String]?
 
+    /// From version 9 on: see `Primacy.exposed`.
+    package var exposed: WALPosition?
+
     package init() {}
 
-    package var forVersion7: CopyReport {
+    var forVersion8: CopyReport {
         var report = self
+        report.exposed = nil
+        return report
+    }
+
+    package var forVersion7: CopyReport {
+        var report = self.forVersion8
         report.abstainsIn = nil
         report.replaySteps = nil
         report.isWithdrawn = nil

@@ -115,6 +115,9 @@ extension FailoverRecord {
         if let mark = report.acknowledged, mark.timeline == self.term {
             self.acknowledged = max(mark, self.acknowledged ?? mark)
         }
+        if let mark = report.exposed, mark.timeline == self.lastService?.term {
+            self.exposed = max(mark, self.exposed ?? mark)
+        }
         self.nodes[node] = report
     }
 

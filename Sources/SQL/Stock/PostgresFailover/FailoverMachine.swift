@@ -20,6 +20,9 @@ package final class FailoverMachine: StateMachine {
         var command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
         if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
         if case .upgrade = command, call.version < Feature.postgresUpgrades.version { command = nil }
+        if case .report(let node, let report) = command, call.version < Feature.ledgerFacts.version {
+            command = .report(node: node, report: report.forVersion8)
+        }
         let ranksEquals = call.version >= Feature.rankedWitnesses.version
         let tookEffect = command.map { self.record.apply($0, ranksEquals: ranksEquals) } ?? false
         call.reply.append(tookEffect ? 1 : 0)

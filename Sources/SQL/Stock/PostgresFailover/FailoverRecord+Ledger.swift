@@ -40,7 +40,11 @@ extension FailoverRecord {
             var failover = Failover(
                 of: group, term: Self.ledgerTerm(ending.nextTerm), from: node(ended.primary), to: node(next.primary),
                 at: WallTime(nanoseconds: 0))
-            if let loss = self.losses.last(where: { $0.ended == ended }) { failover.note(describe(loss)) }
+            if var loss = self.losses.last(where: { $0.ended == ended }) {
+                // A lower bound says nothing about the most that is lost.
+                if loss.minBytes != nil, loss.surplus == nil { loss.bytes = nil }
+                failover.note(describe(loss))
+            }
             // Too few witnesses had run throughout to rule out damage, so any copy may yet show more.
             if !isChecked, ending.isDoubtful { failover.loss = .uncounted }
             failover.isSupervised = true

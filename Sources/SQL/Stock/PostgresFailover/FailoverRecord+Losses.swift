@@ -46,12 +46,17 @@ extension FailoverRecord {
         self.awaitsMeasure(of: term, by: node) || self.ending(of: term)?.isDoubtful == true
     }
 
-    /// A primary sends only what it has flushed, so another copy has more of its timeline only if its own WAL is damaged. Its
-    /// pages may then have changes that no WAL explains.
+    /// How much the node is known to have had beyond the end of that term, as its primary.
+    package func knownSurplus(of term: Int, at node: Int) -> LSN {
+        self.losses.last { $0.ended == Service(primary: node, term: term) }?.minBytes ?? 0
+    }
+
+    /// A primary sends and acknowledges only what it has flushed, so it has less than that only if its WAL is damaged. Its pages
+    /// may then have changes that no WAL explains.
     func hasLostOwnWAL(_ node: Int, endingAt end: WALPosition) -> Bool {
         (self.endings ?? []).contains { ending in
             guard ending.service.primary == node, end.timeline == ending.service.term else { return false }
-            return end.lsn < self.fork(of: end.timeline) ?? 0
+            return end.lsn < (self.fork(of: end.timeline) ?? 0) + self.knownSurplus(of: end.timeline, at: node)
         }
     }
 
@@ -72,12 +77,16 @@ extension FailoverRecord {
         // The terms since then have not served. A loss that was already measured is rewound, and stays lost.
         let earlier = self.losses.lastIndex { $0.ended == ended }.map { self.losses.remove(at: $0) }
         var loss = Loss(ended: ended, nextTerm: self.term, maxBytes: self.quorum.lag)
+        if let exposed, exposed.timeline == ended.term, let fork = self.fork(of: ended.term), exposed.lsn > fork {
+            loss.minBytes = exposed.lsn - fork
+        }
         if let earlier, earlier.bytes ?? 0 > 0 {
             loss.bytes = earlier.bytes
             loss.surplus = earlier.surplus
             loss.isUntraceable = earlier.isUntraceable
         } else if ended.primary == self.primary {
-            loss.bytes = 0
+            loss.bytes = loss.minBytes ?? 0
+            if loss.minBytes != nil { loss.isUntraceable = true }
         }
         self.add(loss)
     }
@@ -87,6 +96,10 @@ extension FailoverRecord {
         if let at = self.losses.lastIndex(where: { $0.ended.term == term }) {
             let known = self.losses[at].bytes
             let isPrimarysMeasure = known == nil && (surplus == nil || surplus?.node == self.losses[at].ended.primary)
+            if let least = self.losses[at].minBytes, bytes < least {
+                if isPrimarysMeasure { self.losses[at].bytes = least }
+                return isPrimarysMeasure
+            }
             guard isPrimarysMeasure || surplus?.commits ?? 0 > 0 && bytes > known ?? 0 else { return false }
             self.losses[at].bytes = bytes
             self.losses[at].surplus = surplus

@@ -31,6 +31,8 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         package var surplus: Surplus?
         /// No copy has it any more.
         package var isUntraceable: Bool?
+        /// From version 9 on: replies are known to have covered this much. A copy that shows less cannot count the loss.
+        package var minBytes: LSN?
 
         /// WAL without a client's commit is no loss.
         package var lostBytes: LSN? { self.surplus?.commits == 0 ? 0 : self.bytes }
@@ -89,8 +91,11 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// The last term that began with the operator's `recover`.
     package var recoveredIn: Int?
 
-    /// From version 9 on.
+    // From version 9 on.
+
     package var upgrade: PostgresUpgrade?
+    /// Under `primary-backup`: the primary has had the WAL up to here, and clients may have heard of it.
+    package var exposed: WALPosition?
 
     package init() {}
 

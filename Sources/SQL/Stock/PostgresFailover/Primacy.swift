@@ -33,6 +33,8 @@ package struct Primacy: Sendable {
     package private(set) var acknowledged: WALPosition?
     /// Beyond the fork from the start, so that the term serves only when a quorum has a record of it (rule 4).
     private var released: LSN
+    /// The end of a record that clients may have heard of before the quorum had it.
+    package private(set) var exposed: WALPosition?
     /// The greatest position that a reply has waited for: now, at the last sample, and at the one before.
     private var demand: (now: LSN, recent: LSN, old: LSN) = (0, 0, 0)
     private var sampledAt = Instant(nanoseconds: 0)
@@ -88,6 +90,17 @@ package struct Primacy: Sendable {
 
     /// Whether a reply may leave that depends on no WAL beyond `lsn`.
     package mutating func release(_ lsn: LSN) -> Bool {
+        guard self.admit(lsn) else { return false }
+        // A flush position lies within a record only at the end of a page.
+        if lsn > self.exposed?.lsn ?? self.fork, lsn % WALReader.pageBytes != 0, self.quorum.lag > 0,
+            !self.quorumHas(lsn)
+        {
+            self.exposed = WALPosition(timeline: self.term, lsn: lsn)
+        }
+        return true
+    }
+
+    private mutating func admit(_ lsn: LSN) -> Bool {
         self.demand.now = max(self.demand.now, lsn)
         guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
         if let change, !self.acknowledges(change.quorum, lsn) { return false }
@@ -101,7 +114,7 @@ package struct Primacy: Sendable {
     /// Whether no failover can take back the WAL up to `lsn`. Unlike a reply, the archive allows the quorum no lag.
     package mutating func mayArchive(_ lsn: LSN) -> Bool {
         let quorums = [self.quorum, self.change?.quorum].compactMap { $0 }
-        return self.release(lsn) && quorums.allSatisfy { $0.isMet { self.has($0, lsn) } }
+        return self.admit(lsn) && quorums.allSatisfy { $0.isMet { self.has($0, lsn) } }
     }
 
     /// Follows the record, and returns the change that it needs next.

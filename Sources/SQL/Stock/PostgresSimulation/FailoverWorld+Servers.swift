@@ -108,6 +108,7 @@ extension FailoverWorld {
         if self.now - copy.sampledAt >= .seconds(1) {
             self.copies[node].sampledAt = self.now
             report.acknowledged = copy.primacy?.acknowledged
+            report.exposed = copy.primacy?.exposed
             if copy.state == .replaying, !copy.run.isReplayHung { report.replaySteps = (report.replaySteps ?? 0) + 1 }
         }
         self.copies[node].report = report

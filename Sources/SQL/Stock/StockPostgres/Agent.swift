@@ -233,8 +233,12 @@ final class Agent {
     private func keepSurplus(_ record: FailoverRecord) throws {
         guard self.server?.otherVersion == nil else { return }
         for (range, commits) in self.space.directory.surplus(over: record) {
-            let path = try self.space.directory.keep(range, record)
-            let facts: Logger.Metadata = ["bytes": "\(range.bytes)", "commits": "\(commits)", "kept": "\(path)"]
+            // Intact commits may follow a damaged record.
+            var whole = range
+            whole.end = max(range.end, range.start + record.knownSurplus(of: range.timeline, at: self.me))
+            guard whole.bytes > 0 else { continue }
+            let path = try self.space.directory.keep(whole, record)
+            let facts: Logger.Metadata = ["bytes": "\(whole.bytes)", "commits": "\(commits)", "kept": "\(path)"]
             guard record.mayHaveAcknowledged(surplusOf: range.timeline, at: self.me) else {
                 self.space.logger.notice("set aside WAL that no client has heard of", metadata: facts)
                 continue
@@ -242,7 +246,7 @@ final class Agent {
             let surplus = Surplus(node: self.me, commits: commits)
             guard let isNew = self.space.propose(.lost(term: range.timeline, bytes: range.bytes, surplus: surplus))
             else { throw Failure("the cluster did not record the WAL that this copy gives up") }
-            guard isNew, commits > 0 else { continue }
+            guard isNew, commits > 0 || whole != range else { continue }
             self.space.logger.warning("WAL was lost in a failover", metadata: facts)
             // Under `primary-backup` the failover's own incident has the loss.
             guard !record.awaitsMeasure(of: range.timeline, by: self.me) else { continue }

@@ -104,6 +104,7 @@ final class CommitGate: Sendable {
     }
 
     var acknowledged: WALPosition? { self.state.quietly { $0.primacy.acknowledged } }
+    var exposed: WALPosition? { self.state.quietly { $0.primacy.exposed } }
 
     func lags(behind end: LSN) -> [Int: CopyReport.Lag] { self.state.quietly { $0.primacy.lags(behind: end) } }
 

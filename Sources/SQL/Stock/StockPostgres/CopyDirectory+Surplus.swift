@@ -7,19 +7,19 @@ extension CopyDirectory {
     /// Of one timeline. The beginning is kept, as that is what clients may have heard of.
     private static let maxKeptBytes = 256 << 20
 
-    /// Reads the files, because the server may be unable to start.
+    /// Reads the files, because the server may be unable to start. Each range ends with its readable WAL, and may be empty.
     func surplus(over record: FailoverRecord) -> [(range: WALRange, commits: Int)] {
         let newest = self.newestTimeline
         guard self.has("data"), !self.has(.rewinding), let ancestors = try? self.ancestors(of: newest) else {
             return []
         }
         let history = ancestors + [WALPosition(timeline: newest, lsn: .max)]
-        return record.surplus(of: history).compactMap { range in
+        return record.surplus(of: history).map { range in
             var reader = self.reader(at: range.start, limit: range.end, timeline: newest, ancestors: ancestors)
             reader.readAll()
             var found = range
             found.end = reader.end
-            return found.bytes > 0 ? (found, reader.commits) : nil
+            return (found, reader.commits)
         }
     }
 

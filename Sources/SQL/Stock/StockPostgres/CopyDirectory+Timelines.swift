@@ -25,6 +25,13 @@ extension CopyDirectory {
             .joined()
     }
 
+    func endOfSegments(in data: String) -> LSN? {
+        let numbers = Files.list("\(self.path)/\(data)/pg_wal").compactMap { LSN($0.dropFirst(8), radix: 16) }
+        guard let last = numbers.max() else { return nil }
+        let low: LSN = last & 0xffff_ffff
+        return (last - low) &+ (low + 1) * Self.segmentBytes
+    }
+
     /// Empty for the first timeline, and for one that was skipped.
     func ancestors(of timeline: Int) throws -> [WALPosition] {
         guard timeline > 1 else { return [] }

@@ -110,6 +110,7 @@ final class CopyReporter {
     private func sample(_ running: ServerRun?, isFencing: Bool) {
         if running?.gate == nil {
             self.report.acknowledged = nil
+            self.report.exposed = nil
             self.report.lags = nil
         }
         guard let running, .now - self.sampledAt >= Self.sampleInterval else { return }
@@ -119,6 +120,8 @@ final class CopyReporter {
         }
         guard let gate = running.gate else { return }
         self.report.acknowledged = gate.acknowledged
+        // Before version 9 the record would drop it.
+        if self.space.shared.quietly({ $0.view.knowsOperators }) { self.report.exposed = gate.exposed }
         self.report.lags = gate.lags(behind: running.position).mapValues { lag in
             var rounded = lag
             rounded.flush -= lag.flush % Self.lagUnit

@@ -49,7 +49,9 @@ extension LocalServer {
             let options = ["--checkpoint=fast", "--wal-method=stream", "--no-manifest"]
             try self.fetch(
                 with: "pg_basebackup", ["-D", Self.newData, "-d", uplink.connectionString] + options, keepWaiting)
-            if let file = try self.directory.fileWithBadPageHeader(in: "data.new", keepWaiting) {
+            // Pages that have changed meanwhile may be torn, and the clone's WAL replaces them.
+            let horizon = self.directory.endOfSegments(in: "data.new") ?? .max
+            if let file = try self.directory.fileWithCorruptPage(in: "data.new", horizon: horizon, keepWaiting) {
                 throw Failure("the primary has a corrupt page in \(file)")
             }
         }

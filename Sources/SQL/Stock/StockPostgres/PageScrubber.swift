@@ -1,7 +1,9 @@
 import ByteText
 import Glibc
 import Locking
+import Logging
 import Platform
+import PostgresFailover
 import PostgresRelay
 import Replication
 
@@ -18,6 +20,7 @@ struct PageScrubber {
     let interval: Nanoseconds
 
     func run() {
+        self.space.node.startThread("pg-login") { [space] in DatabaseProbe(space: space).run() }
         var due = Instant.now + self.interval / 2
         while !self.space.isEnded {
             let request = self.space.shared.wait(atMost: .seconds(1)) {
@@ -26,6 +29,9 @@ struct PageScrubber {
             guard request != nil || self.interval > 0 && .now >= due else { continue }
             // A page may be read while it is written, so damage has to show twice.
             let verdict = try? self.verify() == .sound ? Verdict.sound : self.verify()
+            if verdict == nil, request != nil, self.space.directory.has("data") {
+                self.space.logger.warning("the scrub could not verify PostgreSQL's pages")
+            }
             due = .now + (verdict == nil ? .seconds(5) : self.interval / 2)
             self.space.shared.change {
                 ($0.verdict, $0.scrubs.done) = (verdict ?? $0.verdict, request ?? $0.scrubs.done)
@@ -36,9 +42,21 @@ struct PageScrubber {
     private func verify() throws -> Verdict {
         let session = try AdminSession(self.space.directory.connect(), isReplication: true)
         let keepWaiting = { !self.space.isEnded }
-        if try self.space.directory.fileWithBadPageHeader(in: "data", keepWaiting) != nil { return .damaged }
-        // A table that is being dropped or rewritten also loses its file, but is gone at the second look.
-        if let file = try? self.missingFile(), file == (try? self.missingFile()) { return .damaged }
+        // The files have all changes up to here, and no base backup begins earlier.
+        let redo = try AdminSession(self.space.directory.connect()).run("SELECT redo_lsn FROM pg_control_checkpoint()")
+        let horizon = redo.first.flatMap { LSN(postgres: $0) } ?? 0
+        var blanks = BlankPages()
+        let corrupt = try self.space.directory.fileWithCorruptPage(in: "data", horizon: horizon, keepWaiting) {
+            blanks.note($1, in: $0)
+        }
+        if try corrupt != nil || blanks.areFilledAtPrimary(of: self.space, before: horizon) { return .damaged }
+        do {
+            // A table that is being dropped or rewritten also loses its file, but is gone at the second look.
+            if let file = try self.missingFile(), try file == self.missingFile() { return .damaged }
+        } catch {
+            if DatabaseProbe(space: self.space).showsDamage(error) { return .damaged }
+            self.space.logger.warning("the scrub could not look for missing table files: \(error)")
+        }
         do {
             let options = "TARGET 'blackhole', CHECKPOINT 'fast', WAIT false, MAX_RATE \(Self.kilobytesPerSecond)"
             try session.run("BASE_BACKUP (\(options))", keepWaiting)
@@ -59,32 +77,42 @@ struct PageScrubber {
 }
 
 extension CopyDirectory {
-    private static let pageBytes = 8192
-
-    /// A base backup verifies checksums, but skips pages whose header claims that they are new or have just changed, as that of
-    /// an overwritten page mostly does.
-    func fileWithBadPageHeader(in data: String, _ keepWaiting: KeepWaiting) throws -> String? {
+    /// See `DataPage.isCorrupt`.
+    func fileWithCorruptPage(
+        in data: String, horizon: LSN, _ keepWaiting: KeepWaiting,
+        onBlank: (_ file: String, _ index: Int) -> Void = { _, _ in }
+    ) throws -> String? {
         let root = "\(self.path)/\(data)/"
         for folder in ["global"] + Files.list(root + "base").map({ "base/" + $0 }) {
             for name in Files.list(root + folder) where name.utf8.first?.isDigit == true {
-                if try Self.hasBadPageHeader("\(root)\(folder)/\(name)", keepWaiting) { return "\(folder)/\(name)" }
+                let file = "\(folder)/\(name)"
+                if try Self.hasCorruptPage(file, in: root, horizon: horizon, keepWaiting, { onBlank(file, $0) }) {
+                    return file
+                }
             }
         }
         return nil
     }
 
-    private static func hasBadPageHeader(_ path: String, _ keepWaiting: KeepWaiting) throws -> Bool {
-        guard let descriptor = try? Files.open(path, O_RDONLY) else { return false }
+    private static func hasCorruptPage(
+        _ file: String, in root: String, horizon: LSN, _ keepWaiting: KeepWaiting, _ onBlank: (Int) -> Void
+    ) throws -> Bool {
+        let path = root + file
+        guard let part = UInt16(file.cut(at: ".")?.after ?? "0"), let descriptor = try? Files.open(path, O_RDONLY)
+        else { return false }
         defer { close(descriptor) }
-        let unused = [UInt8](repeating: 0, count: Self.pageBytes)
-        for offset in stride(from: 0, to: Files.size(descriptor), by: Self.pageBytes) {
+        func read(_ index: Int) -> DataPage? {
+            let bytes = try? Files.read(descriptor, at: index * DataPage.size, count: DataPage.size, path: path)
+            return bytes.map { DataPage(bytes: $0, number: Int(part) * DataPage.perFile + index) }
+        }
+        for index in stride(from: 0, to: Files.size(descriptor) / DataPage.size, by: 1) {
             guard keepWaiting() else { throw Failure("the verification was interrupted") }
-            guard let page = try? Files.read(descriptor, at: offset, count: Self.pageBytes, path: path) else {
-                return true
-            }
-            guard page.count == Self.pageBytes else { break }
-            let sizeAndVersion = page.withUnsafeBytes { $0.load(fromByteOffset: 18, as: UInt16.self) }
-            if sizeAndVersion != Self.pageBytes | 4, memcmp(page, unused, Self.pageBytes) != 0 { return true }
+            guard let page = read(index) else { return true }
+            if page.isBlank { onBlank(index) }
+            guard page.isCorrupt(horizon: horizon) else { continue }
+            // The server may be writing it.
+            usleep(100_000)
+            if read(index) == page { return true }
         }
         return false
     }
