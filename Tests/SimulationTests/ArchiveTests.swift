@@ -48,6 +48,8 @@ import Testing
         "520192+strategy=in-sync+workload=files+faults=any-file+archive=healthy",
         // Truncated entries of an idle group kept a rotten segment in use.
         "9002+workload=files+faults=rot,death-after-rot+archive=promoted",
+        // A space that opened behind the fence took a write before the next tick.
+        "9034+strategy=primary-backup+workload=writes+faults=rot+archive=promoted",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try self.run(token)
     }

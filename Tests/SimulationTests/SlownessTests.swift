@@ -20,6 +20,11 @@ struct SlownessTests {
         try self.expectTrials(Sweep(0..<70), strategy, "faults=one-sick-disk+ticks=1200")
     }
 
+    @Test func aNewPrimaryLearnsOfASickDisk() throws {
+        let token = "23+strategy=primary-backup+ticks=1200+workload=quiet+faults=none,one-sick-disk"
+        _ = try World.run(SimulationOptions(token: token))
+    }
+
     /// Ten minutes in the whole sweep.
     @Test(arguments: Strategy.allCases) func equallySlowDisksMoveNothing(strategy: Strategy) throws {
         try self.expectTrials(Sweep(0..<8), strategy, "faults=all-disks-slow+ticks=\(Sweep.isWhole ? 31200 : 3000)")

@@ -28,6 +28,8 @@ extension Replica {
     /// is never overtaken by what was true before.
     mutating func tellReadiness(into effects: inout Effects) {
         guard self.role != .leader, let leader = self.leader, !self.isAbstaining else { return }
+        // The catalog can name a primary here before it leads, and until then it would drop what it is told.
+        guard !self.strategy.isAppointed || self.roundEchoed > 0 else { return }
         let readiness = self.readiness
         if self.toldReadiness?.leader != leader || self.toldReadiness?.term != self.term {
             self.toldReadiness = (leader, self.term, .ready)

@@ -10,8 +10,7 @@ extension NodeCore {
         // A run that is not noted could be begun a second time, and its session with it.
         // And what no connection takes has not left this node: it may still end as "nothing was written".
         guard let served = group.servedBy, self.proof.identity.isProven, self.roster.isWithinReach(served.leader),
-            !group.isOutOfReach,
-            !group.awaitsStreamEnd
+            !self.outages.bars(group), !group.awaitsStreamEnd
         else { return }
         let me = self.configuration.me.node
         switch group.origin.state {

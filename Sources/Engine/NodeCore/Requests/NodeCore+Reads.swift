@@ -6,9 +6,8 @@ extension NodeCore {
     /// Asks for an index for the reads of this turn. Two questions may be open: while one makes its round, the reads
     /// that come in gather for the next.
     func askForReads(_ group: Group) {
-        guard group.servedBy != nil, !group.isOutOfReach, let at = group.reads.unasked, group.reads.asked < 2 else {
-            return
-        }
+        guard group.servedBy != nil, !self.outages.bars(group), let at = group.reads.unasked, group.reads.asked < 2
+        else { return }
         let ticket = self.turn.nextTicket()
         // Each guest's have a batch of their own, and one round serves them all.
         for at in at..<(group.host == nil ? at + 1 : group.reads.batches.count)
