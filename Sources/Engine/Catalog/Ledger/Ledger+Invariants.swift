@@ -35,7 +35,9 @@ extension Ledger {
         }
         for row in self.availability.rows {
             let refused = self.facts.interruptions.all.filter { $0.group == row.group }.map(\.refused).reduce(0, +)
-            guard row.periods.map(\.totals.refused).reduce(0, +) == refused else {
+            let total = row.periods.map(\.totals.refused).reduce(0, +)
+            // Totals outlast the facts that have made room.
+            guard self.facts.interruptions.horizon == nil ? total == refused : total >= refused else {
                 return "\(row) lacks some of \(refused) refusals"
             }
         }

@@ -77,8 +77,11 @@ final class AuditedFaults: WorldPart {
             && expected.allSatisfy { fault in
                 new.contains { $0.cause == fault.cause && $0.nodes == fault.nodes && $0.state == .closed }
             }
+        // A space may wait for only a majority of the full disks, and the others then have no R.
+        let timed = new.filter { $0.recovery != nil }
+        let awaited = timed.count > new.count / 2 ? timed : new
         if let flaw = isListed
-            ? self.wrongFigure(of: new.max { $0.recovery ?? .max < $1.recovery ?? .max }!, onset)
+            ? self.wrongFigure(of: awaited.max { $0.recovery ?? .max < $1.recovery ?? .max }!, onset)
             : "should be \(expected.map { "\($0.cause) \($0.nodes)" })"
         {
             let lines = new.map { "\($0.cause) \($0.nodes) \($0.state)" }
