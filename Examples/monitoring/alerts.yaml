@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is close to max-memory, where it refuses writes that add data."
       - alert: KintsugiQuotaAlmostFull
-        expr: max by (job, space) (kintsugi_quota_used_bytes{policy="noeviction"} / kintsugi_quota_bytes) > 0.9
+        expr: max by (job, space) (kintsugi_quota_pinned_bytes / kintsugi_quota_bytes) > 0.9
         for: 5m
         labels: {severity: ticket}
         annotations:

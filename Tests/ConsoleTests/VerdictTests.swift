@@ -30,6 +30,18 @@ import Testing
         self.expect(.unavailable, "no node can serve default")
     }
 
+    @Test func anEvictingCacheIsFullOnlyOfWhatItCannotEvict() {
+        for at in self.reports.indices {
+            self.reports[at].spaces[0].maxmemory = 1000
+            self.reports[at].spaces[0].maxmemory_used = 990
+            self.reports[at].spaces[0].maxmemory_policy = "volatile-lru"
+        }
+        self.reports[1].pinned_bytes = ["default": 500]
+        self.expect(.healthy, "every space is served")
+        self.reports[1].pinned_bytes = ["default": 990]
+        self.expect(.degraded, "of its quota")
+    }
+
     @Test func aPartitionedNodeDoesNotAnnounceAnOutage() {
         self.reports = [report(silent: [2: 9, 3: 9]), report(of: 2, silent: [1: 9]), report(of: 3, silent: [1: 9])]
         self.expect(.degraded, "node 1 is partitioned")
@@ -41,6 +53,7 @@ import Testing
             ("no usable certificate", { $0.status.lacks_certificate = true }),
             ("valid only until", { $0.status.certificate = .init(expires: "2027", is_due: true) }),
             ("no node has 2 chunks", { $0.status.chunks = .init(missing: 0, total: 0, lost: 2, disk_full: false) }),
+            ("cannot write snapshots", { $0.fails_snapshots = true }),
             ("corrupt data", { $0.scrub.open = 1 }),
             ("default has no room", { $0.full_spaces = ["default"] }),
             (

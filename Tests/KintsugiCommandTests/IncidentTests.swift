@@ -25,6 +25,29 @@ import Testing
         }
     }
 
+    @Test(.enabled(if: NetworkCluster.isPossible)) func aNodeThatCannotRelaySessionsSaysSo() throws {
+        let cluster = try NetworkCluster()
+        var holders: [Int] = []
+        try until("a database") {
+            _ = try cluster.kintsugi(at: 1, "space", "create", "shop", "--kind", "database", "--copies", "2")
+            let space = try cluster.kintsugi(at: 1, "space", "show", "shop", "--json").json()["space"]
+            holders = (space as? [String: Any])?["nodes"] as? [Int] ?? []
+            return holders.count == 2
+        }
+        let guest = 6 - holders[0] - holders[1]
+        func isServing() throws -> Bool { try cluster.kintsugi(at: guest, "status", "--check").code == 0 }
+        #expect(try cluster.psql([guest], "shop", "select 1").code == 0)
+        try cluster.rule(guest, "o { type filter hook output priority 0; tcp dport 7800 reject with tcp reset; }")
+        #expect(try cluster.psql([guest], "shop connect_timeout=2", "select 1").code != 0)
+        try until("the check to fail") { try !isServing() }
+        try until("the refusal") {
+            let incidents = try cluster.kintsugi(at: guest, "incidents", "--json").json()["incidents"]
+            return (incidents as? [[String: Any]] ?? []).contains { $0["refused_requests"] as? Int == 1 }
+        }
+        try cluster.heal(guest)
+        try until("the check to pass without another login") { try isServing() }
+    }
+
     @Test(.enabled(if: NetworkCluster.isPossible)) func aBlockedChunkPortIsRecorded() throws {
         let cluster = try NetworkCluster()
         try until("a bucket") {

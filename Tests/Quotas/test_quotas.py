@@ -145,8 +145,9 @@ def test_a_full_bucket_takes_deletions(cluster):
     put(bucket, 3)
 
 
-def test_status_and_metrics_show_a_full_quota(cluster):
-    cache = connect(cluster, 1, space(cluster, "create brim --maxmemory 200000")["number"])
+@pytest.mark.parametrize("policy", ["noeviction", "volatile-lru"])
+def test_status_and_metrics_show_a_full_quota(cluster, policy):
+    cache = connect(cluster, 1, space(cluster, f"create brim --maxmemory 200000 --maxmemory-policy {policy}")["number"])
     fill(lambda key: cache.set(key, b"x" * 2000), redis.OutOfMemoryError)
 
     def status():
@@ -157,12 +158,14 @@ def test_status_and_metrics_show_a_full_quota(cluster):
         with urlopen(f"http://{HOST}:{cluster.port(1, 'redis') + 400}/metrics", timeout=TIMEOUT) as response:
             return dict(line.rsplit(" ", 1) for line in response.read().decode().splitlines())
 
-    labels = '{space="brim",policy="noeviction"}'
+    labels = f'{{space="brim",policy="{policy}"}}'
     eventually("a warning", lambda: "brim uses" in status())
     eventually("the usage", lambda: int(metrics().get("kintsugi_quota_used_bytes" + labels, 0)) >= 190_000)
+    assert int(metrics()["kintsugi_quota_pinned_bytes" + labels]) >= 190_000
     assert metrics()["kintsugi_quota_bytes" + labels] == "200000"
     cache.flushall()
     eventually("the warning to end", lambda: "brim" in (text := status()) and "brim uses" not in text)
+    space(cluster, "drop brim")
 
 
 def test_a_full_queue_stops_no_other_space(cluster):

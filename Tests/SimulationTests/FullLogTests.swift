@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -42,6 +43,27 @@ import Testing
         cluster.events.contains { event in
             if case .logClosed(.default, _) = event.event { event.node == node } else { false }
         }
+    }
+
+    @Test(arguments: [true, false]) func aLogThatStaysClosedIsALackOfService(isEverywhere: Bool) {
+        let cluster = self.started()
+        let nodes: [UInt32] = [1, 2, 3]
+        func refusing() -> [UInt32] { nodes.filter { !cluster.cores[$0]!.outages.unservedSpaces.isEmpty } }
+        cluster.run(.seconds(3))
+        let leader = cluster.leaders()[0]
+        let sick = isEverywhere ? nodes : [leader % 3 + 1]
+        cluster.failsSnapshots = .init(sick)
+        _ = self.write(80, to: leader, cluster)
+        cluster.run(.seconds(4))
+        #expect(!cluster.run(.seconds(15)) { refusing() != sick }, "although no client asks")
+        #expect(nodes.filter { cluster.cores[$0]!.failsSnapshots } == sick)
+        cluster.failsSnapshots = []
+        #expect(cluster.run(.seconds(70)) { refusing().isEmpty })
+        cluster.run(.seconds(8))
+        let incidents = cluster.cores[leader]!.incidents()
+        let outage: Nanoseconds = incidents.compactMap(\.outage).reduce(0, +)
+        #expect(isEverywhere ? outage >= .seconds(15) : outage == 0, "\(outage)")
+        #expect(incidents.allSatisfy { $0.state == .closed })
     }
 
     /// The leader's disk alone takes no snapshots: another leads before a single write is refused. Later the node is

@@ -151,6 +151,10 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var backups: Backups?
     /// The buckets that refuse new contents, for lack of disk space or at their `max-disk`.
     package var full_spaces: [String]?
+    /// What cannot be evicted from its copies of evicting caches with a quota, by space or shard. Missing if it has none.
+    package var pinned_bytes: [String: Int]?
+    /// True while a log is near its limit because the disk takes no snapshots, and otherwise missing.
+    package var fails_snapshots: Bool?
     /// True while the cluster's old key is still accepted, and otherwise missing.
     package var rotates_key: Bool?
     package var resources = Resources()

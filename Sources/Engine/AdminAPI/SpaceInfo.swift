@@ -96,17 +96,20 @@ extension SpaceInfo {
     package var evictionPolicy: String { self.maxmemory_policy ?? "noeviction" }
     package var evicts: Bool { self.evictionPolicy != "noeviction" }
 
-    /// Set if the space does not evict and has used 95% of its quota, so that it refuses writes or soon will. Each shard has a
-    /// part of the quota, and `shard` names the first that is full.
-    package var exhaustedQuota: (used: Int, limit: Int, shard: String?)? {
-        if let shards {
-            return shards.lazy.compactMap { shard in shard.exhaustedQuota.map { ($0.used, $0.limit, shard.name) } }
-                .first
+    /// What counts against the quota and cannot be evicted. Of an evicting cache, only nodes with a copy know that.
+    package func pinnedBytes(by reports: [NodeReport]) -> Int? {
+        self.evicts ? reports.compactMap { $0.pinned_bytes?[self.name] }.max() : self.maxmemory_used
+    }
+
+    /// Set if 95% of the quota is pinned, so that the space refuses writes or soon will. Each shard has a part of the quota,
+    /// and `shard` names the first that is full.
+    package func exhaustedQuota(by reports: [NodeReport]) -> (used: Int, limit: Int, shard: String?)? {
+        for part in self.parts {
+            if let limit = part.maxmemory, let used = part.pinnedBytes(by: reports), used >= limit - limit / 20 {
+                return (used, limit, self.shards == nil ? nil : part.name)
+            }
         }
-        guard !self.evicts, let limit = self.maxmemory, let used = self.maxmemory_used,
-            used >= limit - limit / 20
-        else { return nil }
-        return (used, limit, nil)
+        return nil
     }
 }
 

@@ -121,6 +121,10 @@ extension Runtime {
         }
         report.resources.disk_margin_bytes = room.margin
         report.full_spaces = self.core.spaces.filter { self.core.isFull($0.group.id) }.map(\.name)
+        var pinned: [String: Int] = [:]
+        for space in self.core.spaces { pinned[space.name] = self.core.pinnedBytes(of: space.group.id) }
+        if !pinned.isEmpty { report.pinned_bytes = pinned }
+        if self.core.failsSnapshots { report.fails_snapshots = true }
         if self.core.accounts.keys.isRotating { report.rotates_key = true }
         report.follows_incidents = self.core.isMeasuringAnything
         report.resources.sync_p99_ms = self.monitoring.syncs.milliseconds(atQuantile: 0.99)

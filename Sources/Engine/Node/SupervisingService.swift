@@ -27,6 +27,8 @@ package protocol SupervisingService: RunningService {
     func amend(_ plan: inout NodeChangePlan, without node: Int, successor: Int?) -> String?
     /// Gives the archive the WAL of the spaces whose primary is here. Completes within two seconds.
     func answer(_ questions: [StreamQuestion], _ completion: @escaping ([StreamAnswer]) -> Void)
+    /// Whether this node would relay the space's sessions to a port that it cannot reach. Embedded databases use that port too.
+    func cannotRelay(_ space: GroupID) -> Bool
 
     /// Gives up its primaries, while the node still serves.
     func prepareToStop(_ done: @escaping () -> Void)
@@ -68,6 +70,12 @@ extension ServiceHost {
     package func noteRequest(to group: GroupID, since: Instant, until: Instant, hasFailed: Bool) {
         self.input.desk.service.relayed(
             in: group, since: Self.coreTime(since), until: Self.coreTime(until), hasFailed: hasFailed)
+    }
+
+    /// A login has found no server.
+    package func noteFailedLogin(to group: GroupID, since: Instant) {
+        self.noteWaiting(for: group, since: since)
+        self.node.noteRefusal(in: group)
     }
 
     private static func coreTime(_ time: Instant) -> Instant { time + (Clock.now - Clock.monotonic) }

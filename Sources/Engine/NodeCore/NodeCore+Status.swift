@@ -123,6 +123,15 @@ extension NodeCore {
         self.table.groups[id].flatMap { $0.hasState && $0.isSound ? $0.machine : nil }
     }
 
+    /// Whether some log is near its limit because the disk takes no snapshots.
+    package var failsSnapshots: Bool { self.table.groups.contains { $0.bound.isStuck && $0.bound.failures > 0 } }
+
+    /// What a cache with a quota cannot evict. Nil without a copy here, or if it never evicts.
+    package func pinnedBytes(of id: GroupID) -> Int? {
+        guard self.answersFromCopy(id), let use = self.memory.memoryUse(of: id) else { return nil }
+        return use.quota != nil && use.policy != .noEviction ? use.pinned : nil
+    }
+
     /// Whether a space refuses writes that add data, or has lately done so here and has little more room now.
     package func isFull(_ id: GroupID) -> Bool {
         guard let group = self.table.groups[id], let paged = group.paged else {

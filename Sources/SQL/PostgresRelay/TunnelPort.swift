@@ -64,6 +64,7 @@ package final class TunnelPort: Sendable {
         dialler: TLSContext.secret(isServer: false), acceptor: TLSContext.secret(isServer: true)
     )
 
+    package let watch = PortWatch()
     private let host: String
     private let ports: [Int]
     private let keys: PeerKeys
@@ -115,15 +116,18 @@ package final class TunnelPort: Sendable {
     {
         guard (1...65535).contains(peer.port) else { throw Failure("the primary has no port for its peers") }
         let keepWaiting = within(Self.handshakeTimeout, while: isWanted)
-        let address =
-            try (try? SocketAddress(ipAddress: peer.host, port: peer.port))
-            ?? .makeAddressResolvingHost(peer.host, port: peer.port)
-        let wire = try Wire(to: address, keepWaiting)
-        wire.tuneTCP()
+        let wire: Wire
+        let greeting: [UInt8]
+        let isLoopback: Bool
+        do {
+            (wire, greeting, isLoopback) = try self.reach(PortWatch.Address(peer), keepWaiting)
+        } catch {
+            self.watch.dialFailed(PortWatch.Address(peer))
+            throw error
+        }
         var request = request
-        request.encrypts = self.encryption == .on || self.encryption == .auto && !address.isLoopback
+        request.encrypts = self.encryption == .on || self.encryption == .auto && !isLoopback
         let (key, hello) = (self.keys.own, Self.nonce() + AdminJSON.encode(request))
-        let greeting = try wire.read(33, keepWaiting)
         try wire.write(PostgresMessage.packet(hello) + Self.code("dial", greeting + hello, key), keepWaiting)
         guard areEqualInConstantTime(try wire.read(32, keepWaiting), Self.code("accept", greeting + hello, key)) else {
             throw Failure("\(peer.host):\(peer.port) does not have the cluster's key")
@@ -133,6 +137,28 @@ package final class TunnelPort: Sendable {
                 TLSConnection(Self.contexts.dialler, secret: Self.code("secret", greeting + hello, key)), keepWaiting)
         }
         return wire
+    }
+
+    package func probe(_ peer: PortWatch.Address) {
+        guard (try? self.reach(peer, within(Self.handshakeTimeout))) == nil, self.watch.probeFailed(peer) else {
+            return
+        }
+        self.logger.warning(
+            "cannot relay SQL sessions to a node that is up: check the firewall",
+            metadata: ["address": "\(peer.host):\(peer.port)"])
+    }
+
+    private func reach(_ peer: PortWatch.Address, _ keepWaiting: KeepWaiting) throws
+        -> (wire: Wire, greeting: [UInt8], isLoopback: Bool)
+    {
+        let address =
+            try (try? SocketAddress(ipAddress: peer.host, port: peer.port))
+            ?? .makeAddressResolvingHost(peer.host, port: peer.port)
+        let wire = try Wire(to: address, keepWaiting)
+        wire.tuneTCP()
+        let greeting = try wire.read(33, keepWaiting)
+        self.watch.answered(peer)
+        return (wire, greeting, address.isLoopback)
     }
 
     private func accept(_ socket: Int32) {

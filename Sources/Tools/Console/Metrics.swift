@@ -19,7 +19,7 @@ extension PrometheusText {
         self.add(snapshot.availability(nil))
         self.addReplication(snapshot)
         self.addStorage(snapshot, uptimeSeconds: uptimeSeconds)
-        self.addQuotas(of: snapshot.report.spaces)
+        self.addQuotas(of: snapshot.report)
         self.addPostgres(of: snapshot.report)
         self.add(snapshot.backupStatus, now: Int(realTime() / 1_000_000_000))
         self.gauge(
@@ -148,14 +148,21 @@ extension PrometheusText {
         }
     }
 
-    private mutating func addQuotas(of spaces: [SpaceInfo]) {
+    private mutating func addQuotas(of report: NodeReport) {
         // One shard can be full while the others are empty.
-        let limited = spaces.flatMap(\.parts).compactMap { space in space.maxmemory.map { (space: space, quota: $0) } }
+        let limited = report.spaces.flatMap(\.parts).compactMap { space in
+            space.maxmemory.map { (space: space, quota: $0) }
+        }
         self.family("quota_bytes", .gauge, "The maxmemory of a space that has one.")
         for (space, quota) in limited { self.sample(quota, ["space": space.name, "policy": space.evictionPolicy]) }
         self.family("quota_used_bytes", .gauge, "What counts against a space's maxmemory.")
         for (space, _) in limited {
             self.sample(space.maxmemory_used ?? 0, ["space": space.name, "policy": space.evictionPolicy])
+        }
+        self.family("quota_pinned_bytes", .gauge, "What counts against a space's maxmemory, and cannot be evicted.")
+        for (space, _) in limited {
+            guard let pinned = space.pinnedBytes(by: [report]) else { continue }
+            self.sample(pinned, ["space": space.name, "policy": space.evictionPolicy])
         }
     }
 

@@ -137,6 +137,11 @@ extension Situation {
                 "the disk of \(node) has only \(size(free)) left", "Free disk space on",
                 "Its log needs the rest. It takes no new objects or copies, and its databases soon stop growing.")
         }
+        if report.fails_snapshots == true {
+            add(
+                "\(node) cannot write snapshots", "Check the directory snapshots/ of",
+                "Without them its log fills up, and it refuses writes. It tries again by itself.")
+        }
         if status.is_disk_slow == true {
             add(
                 "the disk of \(node) is much slower than the others'", "Check the disk of",
@@ -219,7 +224,7 @@ extension Situation {
                 command: "kintsugi space list")
             findings.append(Finding("the space \(space.name) has no room for its clients' new data", remedy: remedy))
         }
-        if let (used, quota, shard) = space.exhaustedQuota {
+        if let (used, quota, shard) = space.exhaustedQuota(by: self.reports) {
             let name = shard.map { "the shard \($0)" } ?? "the space \(space.name)"
             let remedy = Answer(
                 title: "Make room in \(space.name)", detail: "Delete data, or raise the quota.",

@@ -44,19 +44,27 @@ extension AdminService {
         let disk = self.diskFault.map { DiskState($0.text) } ?? .well
         let chunks = NodeStatus.Chunks(
             missing: contents.missing, total: contents.total, lost: contents.lost, disk_full: contents.isDiskFull)
-        let unserved = node.hasServed ? self.core.outages.unservedSpaces : spaces
         var status = NodeStatus(
             id: node.identity.node.number, state: self.state, disk: disk, run: node.identity.run, groups: groups,
             spaces: spaces.map(\.name), peers: peers, certificate: certificate,
             full: self.core.memory.isMemoryFull,
             clock_ahead_ms: self.core.eligibility.clockAhead.map { $0 / 1_000_000 }, listeners: listeners,
             chunks: chunks,
-            unserved: unserved.map(\.name), rolled_back: node.rollbackAdvice)
+            unserved: self.unservedSpaces.map(\.name), rolled_back: node.rollbackAdvice)
         if self.core.disks.slowDisk.isSlow { status.is_disk_slow = true }
         status.floating_address = node.configuration.floatingAddress
         status.halted = self.haltedCommands
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
+    }
+
+    private var unservedSpaces: [Space] {
+        guard self.node.hasServed else { return self.core.spaces }
+        let (out, supervisor) = (Set(self.core.outages.unservedSpaces.map(\.group.id)), self.node.supervisor)
+        return self.core.spaces.filter { space in
+            let hasSessions = space.rules.isSupervised || space.rules.hasLocalSessions
+            return out.contains(space.group.id) || hasSessions && supervisor?.cannotRelay(space.group.id) == true
+        }
     }
 
     /// A disk without free space counts as full, although the journal may still have preallocated room.

@@ -104,6 +104,7 @@ package final class ServiceWatch: CorePart {
     }
 
     private func followService(at entrance: Entrance) {
+        entrance.bound.followRefusal(now: self.now)
         let last = entrance.lastServed
         if let lacking = self.outages.nodesLacking(at: entrance) {
             guard

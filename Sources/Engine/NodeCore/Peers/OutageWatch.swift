@@ -17,6 +17,8 @@ struct Isolation {
 package final class OutageWatch: CorePart {
     /// With the time that detection takes, this makes about three seconds.
     private static let patienceForMajority = Nanoseconds.milliseconds(2500)
+    /// A burst of writes closes a log only until the next snapshot, and they wait for that.
+    private static let patienceForLog = Nanoseconds.seconds(3)
 
     private let book: IncidentBook
     private let proof: DiskProof
@@ -29,6 +31,11 @@ package final class OutageWatch: CorePart {
     }
 
     package var outage: Outage { self.isolation.outage }
+
+    /// Whether requests are held back. The fence also covers a space that has opened since the last tick.
+    func bars(_ entrance: Entrance) -> Bool {
+        entrance.isOutOfReach || self.isolation.outage.isFenced && entrance.id != .system
+    }
 
     /// At each tick. O(peers) while all of them are reachable.
     func superviseOutage() {
@@ -90,6 +97,7 @@ package final class OutageWatch: CorePart {
             }
             return !self.proof.identity.isProven || entrance.copy?.hasState == false
                 || self.nodesLacking(at: entrance) != nil
+                || self.roster.hasLasted(entrance.bound.refusingSince, Self.patienceForLog)
         }
     }
 
@@ -119,10 +127,17 @@ package final class OutageWatch: CorePart {
         {
             return subject.halted.map(\.node)
         }
+        if self.lacksLog(entrance) { return voters(of: entrance.id).map(\.node) }
         if let copy, copy.isLeader { return copy.replica.hasCommittedInTerm ? nil : [] }
         let isLost = self.roster.place(ofPeer: leader).map { self.roster.peers[$0].isUnreachable } == true
         return isLost || copy?.suspected.contains { $0.node == leader && $0.term == entrance.servedBy?.term } == true
             ? [leader] : nil
+    }
+
+    /// A follower's closed log is no outage while the leader's takes writes.
+    private func lacksLog(_ entrance: Entrance) -> Bool {
+        self.roster.hasLasted(entrance.bound.closedAt, Self.patienceForLog)
+            && (entrance.copy?.isLeader == true || entrance.bound.isRefusedByLeader(now: self.now))
     }
 
     func checkInvariants() throws(BrokenInvariant) {

@@ -14,6 +14,8 @@ struct LogBound {
     var toldAt: Instant?
     /// The leader said so: until then it is believed.
     var refusedUntil: Instant?
+    /// Since when this node has refused writes, for its own log or for the leader's.
+    var refusingSince: Instant?
     /// The same of disks (`DiskWatch`), and since when this leader has found none.
     var lacksDisksUntil: Instant?
     var lacksDisksSince: Instant?
@@ -21,6 +23,13 @@ struct LogBound {
     var isStuck = false
     /// It is longer than usual, for a copy that is catching up.
     var keepsLogForCopies = false
+
+    func isRefusedByLeader(now: Instant) -> Bool { self.refusedUntil.map { now < $0 } ?? false }
+    func refusesWrites(now: Instant) -> Bool { self.closedAt != nil || self.isRefusedByLeader(now: now) }
+
+    mutating func followRefusal(now: Instant) {
+        self.refusingSince = self.refusesWrites(now: now) ? self.refusingSince ?? now : nil
+    }
 }
 
 /// Keeps each log within its limit.
@@ -49,9 +58,7 @@ final class LogLimit: CorePart {
     }
 
     /// Whether a write would find no room: here, or at the leader.
-    func refusesWrites(_ group: Entrance) -> Bool {
-        group.bound.closedAt != nil || group.bound.refusedUntil.map { self.now < $0 } ?? false
-    }
+    func refusesWrites(_ group: Entrance) -> Bool { group.bound.refusesWrites(now: self.now) }
 
     func superviseLog(of group: Group) {
         if group.bound.keepsLogForCopies, !self.memory.hasRoomForCopies(group), group.isSound,

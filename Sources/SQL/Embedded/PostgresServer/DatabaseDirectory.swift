@@ -9,6 +9,8 @@ package protocol DatabaseDirectory: Sendable {
     func database(named name: String) throws(DatabaseError) -> Database?
     /// Where a new session is to run. Nil if there is no such database.
     func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace?
+    /// No node has taken a session that has waited since then, by `monotonicNow`.
+    func noteFailedLogin(to name: String, since: UInt64)
 
     /// Sorted.
     var names: [String] { get }
@@ -25,6 +27,8 @@ package enum SessionPlace {
 }
 
 extension DatabaseDirectory {
+    package func noteFailedLogin(to name: String, since: UInt64) {}
+
     package func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace? {
         try self.database(named: name).map { .here($0, end: {}) }
     }

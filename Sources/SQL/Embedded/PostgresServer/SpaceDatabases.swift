@@ -85,6 +85,14 @@ final class SpaceDatabases: DatabaseDirectory {
         return .here(self.open(group)) { self.loop.execute { self.node.value.endSQLSession(in: group) } }
     }
 
+    func noteFailedLogin(to name: String, since: UInt64) {
+        _ = self.onLoop {
+            self.spaces.value.group(of: name, .database).map {
+                self.node.value.noteFailedLogin(to: $0, since: Instant(nanoseconds: since))
+            }
+        }
+    }
+
     private func holder(at host: NodeID) -> DatabaseHolder? {
         self.node.value.relayAddress(of: host).map { address in
             DatabaseHolder(address: address) { self.silence.withLock { $0[host] ?? 0 } < Self.maxSilence }

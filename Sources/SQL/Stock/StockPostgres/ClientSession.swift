@@ -88,7 +88,13 @@ struct ClientSession {
             }
             usleep(25_000)
         }
-        self.measure(since: arrival, hasFailed: true)
+        if .now - arrival >= Self.timeout, !self.isStream {
+            self.space.node.onCoreLoop { [group = self.space.group] in
+                $0.host.noteFailedLogin(to: group, since: arrival)
+            }
+        } else {
+            self.measure(since: arrival, hasFailed: true)
+        }
         return nil
     }
 

@@ -21,6 +21,7 @@ struct ClusterOutlook: Equatable {
     /// All nodes know `Feature.postgresRoles`.
     var knowsRoles = false
     var knowsOperators = false
+    var knowsFacts = false
     /// The space's `max-disk`.
     var diskQuota: Int?
 }
@@ -70,7 +71,10 @@ final class RunningPostgres {
 
     func handle(_ event: ServiceEvent) {
         switch event {
-        case .beganServing, .spacesChanged, .spaceOpened, .spaceDropped, .second: self.followCatalog()
+        case .beganServing, .spacesChanged, .spaceOpened, .spaceDropped: self.followCatalog()
+        case .second:
+            self.followCatalog()
+            self.probePorts()
         case .tick:
             for space in self.spaces.values { self.refresh(space) }
             self.stopIfRelieved()
@@ -100,6 +104,7 @@ final class RunningPostgres {
             self.spaces[group] = space
             self.node.startThread("pg-agent") { Agent(space).run() }
             self.node.startThread("pg-health") { HealthProbe(space).run() }
+            self.node.startThread("pg-login") { DatabaseProbe(space: space).run() }
             self.node.startThread("pg-room") { GrowthBrake(space).run() }
             self.node.startThread("pg-upkeep") { Upkeep(space: space).run() }
             self.node.startThread("pg-scrub") { PageScrubber(space: space, interval: interval).run() }
@@ -192,6 +197,7 @@ final class RunningPostgres {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
         view.knowsOperators = self.host.hasAgreed(on: .postgresOperators)
+        view.knowsFacts = self.host.hasAgreed(on: .ledgerFacts)
         view.knowsRoles = self.host.hasAgreed(on: .postgresRoles)
         view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)
@@ -237,6 +243,33 @@ final class RunningPostgres {
         if record.isStalled { state.stuckFor = max(state.stuckFor, CommitGate.timeout) }
         guard !shared.isDropped, self.supervised.updateValue(state, forKey: space.group) != state else { return }
         self.host.supervise(space.group, as: state)
+    }
+
+    // MARK: Other nodes' ports
+
+    func cannotRelay(_ space: GroupID) -> Bool {
+        let watch = self.node.port.watch
+        return !watch.isEmpty && self.relayAddress(of: space).map(watch.isClosed) == true
+    }
+
+    private func probePorts() {
+        let port = self.node.port
+        guard !port.watch.isEmpty else { return }
+        let groups = Array(self.spaces.keys) + self.host.directory.groups(of: .database).map { $0.group }
+        for address in port.watch.suspects(among: Set(groups.compactMap(self.relayAddress))) {
+            self.node.startThread("pg-port") { port.probe(address) }
+        }
+    }
+
+    /// Where a new session of the space would go. Nil unless that is another node, and up.
+    private func relayAddress(of group: GroupID) -> PortWatch.Address? {
+        func isUp(_ node: NodeID) -> Bool { self.host.peers.contains { $0.node == node && $0.isUp } }
+        if let record = self.spaces[group]?.record {
+            guard isUp(NodeID(UInt32(clamping: record.primary))) else { return nil }
+            return record.nodes[record.primary].map { PortWatch.Address(($0.host, $0.port)) }
+        }
+        guard let holder = self.host.sqlHost(of: group), isUp(holder) else { return nil }
+        return self.host.relayAddress(of: holder).map { PortWatch.Address($0) }
     }
 
     // MARK: Stopping

@@ -2,6 +2,7 @@ import Accounts
 import Authentication
 import Database
 import Glibc
+import Platform
 import PostgresRelay
 
 /// A database that is on some of the nodes (docs/decisions/0052-databases-on-some-nodes.md).
@@ -23,6 +24,7 @@ extension PostgresSession {
 
     /// Only the start of a session is ever tried again, so no statement runs twice.
     func find(_ name: String, _ parameters: [String: String]) throws -> Destination {
+        let arrival = monotonicNow()
         let giveUp = Deadline.after(milliseconds: Self.patienceForHolder)
         while true {
             let place: SessionPlace?
@@ -40,7 +42,11 @@ extension PostgresSession {
             default: break
             }
             // A session is relayed only once. Its first node tries again.
-            guard self.relayed == nil, .now < giveUp, !self.cancellation.isGone else { throw Self.noHolder }
+            guard self.relayed == nil else { throw Self.noHolder }
+            guard .now < giveUp, !self.cancellation.isGone else {
+                self.server.databases.noteFailedLogin(to: name, since: arrival)
+                throw Self.noHolder
+            }
             usleep(50_000)
         }
     }
