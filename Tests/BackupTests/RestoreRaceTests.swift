@@ -109,7 +109,20 @@ struct RestoreRaceTests {
         #expect(failures > 0)
     }
 
-    /// The name is checked in the request before the swap (decision 0054), so this goes only up to the end of the filling.
+    @Test func aNewSpaceGivesWayToARivalThatWasStagedFirst() throws {
+        var failures = 0
+        try self.atEachRequest(isLive: false) { cluster, step in
+            cluster.fate = { [unowned cluster] in
+                if $0 == step, cluster.spaces.isEmpty { cluster.add("rival", replacing: "shop") }
+                return .answered
+            }
+            if !self.restore(self.saved, into: cluster, replaces: false) { failures += 1 }
+            #expect(cluster.spaces.count == 1, "request \(step)")
+        }
+        #expect(failures > 0)
+    }
+
+    /// This goes up to the end of the filling. After that the catalog keeps it: see `SwapTests`.
     @Test func aSpaceThatSomebodyCreatesMeanwhileIsKept() throws {
         var refusals = 0
         try self.atEachRequest(isLive: false) { cluster, step in

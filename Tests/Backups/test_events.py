@@ -7,11 +7,12 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
+import psycopg
 import pytest
-from archiving import Rows, StockRows, archived, every_kind, moment, write
+from archiving import Objects, Rows, StockRows, archived, every_kind, moment, opened, serving, write
 
-from harness.nodes import ENVIRONMENT
-from harness.testing import PORT, one_node
+from harness.nodes import ENVIRONMENT, HOST, eventually
+from harness.testing import PORT, Command, one_node
 
 REDIS = PORT + 1
 VICTIMS, OLD = range(240), range(500, 505)
@@ -191,3 +192,44 @@ def test_mistakes_among_other_writes_in_each_kind(tmp_path, key, seed):
             restored = items.read(REDIS)
             assert set(VICTIMS) <= restored, event
             assert restored == present or (not event["exact"] and not set(OLD) <= present), event
+
+
+@pytest.mark.long
+def test_lifecycle_rules_are_an_event_and_do_not_run_in_the_past(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    rule = {"Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Date": "2020-01-01T00:00:00Z"}}
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        photos = Objects.create(kintsugi, "photos")
+        write(photos, range(20))
+        s3 = photos.connect(REDIS)
+        later = rule | {"Expiration": {"Days": 9}}
+        s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [later]})
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "photos")
+        s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [rule]})
+        eventually("the expiry", lambda: not photos.keys(s3))
+        archived(kintsugi, "photos", "default")
+        [event] = kintsugi("backup", "events", *target)["events"]
+        assert event["count"] == 20
+    recover = ("recover", "--from", *target, "--accept-loss", "--no-fence", "--dir")
+    assert Command()(*recover, tmp_path / "end")["warnings"] == []
+    receipt = Command()(*recover, tmp_path / "new", "--before", event["id"])
+    assert receipt["warnings"] == ["the lifecycle rules of 'photos' come back disabled"]
+    with serving(tmp_path, receipt, REDIS):
+        assert Objects(Command("--connect", f"{HOST}:{REDIS}"), "photos").read(REDIS) == set(range(20))
+        assert s3.get_bucket_lifecycle_configuration(Bucket="photos")["Rules"][0]["Status"] == "Disabled"
+
+
+@pytest.mark.long
+def test_the_past_has_no_later_setval_and_runs_no_jobs(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT) as kintsugi, StockRows.create(kintsugi, "shop").connect(REDIS) as session:
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop")
+        session.execute("create sequence ids; select setval('ids', 1000)")
+        before = moment()
+        session.execute("select setval('ids', 1)")
+        archived(kintsugi, "shop", "default")
+    with opened(*target, "--space", "shop", "--at", before) as past, psycopg.connect(past["spaces"][0]["url"]) as sql:
+        assert sql.execute("select nextval('ids')").fetchone() == (1001,)
+        assert sql.execute("show cron.database_name").fetchone() == ("template1",)

@@ -119,9 +119,10 @@ def test_a_restore_ends_when_its_space_is_dropped(kintsugi, shim, tmp_path, kind
     assert list(listed(kintsugi)) == ["default", "shop", "new"]
 
 
-def test_a_restore_spares_a_space_that_takes_its_name(kintsugi, shim, tmp_path):
+@pytest.mark.parametrize("pause", ["b/c"])
+def test_a_restore_spares_a_space_that_takes_its_name(kintsugi, shim, tmp_path, pause):
     backed_up(kintsugi, tmp_path, "cache")
-    with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--as", "new", PAUSE_AT_TEXT="b/c") as restore:
+    with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--as", "new", PAUSE_AT_TEXT=pause) as restore:
         assert restore.has_paused()
         other = Space.create(kintsugi, "new", "cache", NEW)
         code, said = restore.finish()
@@ -203,6 +204,66 @@ def test_prefix_restores_some_objects_into_the_live_bucket(kintsugi, tmp_path):
     assert space.read() == live | {"b/gone": saved["b/gone"]}
     kintsugi(*words, "--replace")
     assert space.read() == live | {"b/gone": saved["b/gone"], "b/changed": b"old"}
+
+
+def test_prefix_keeps_an_object_that_is_written_meanwhile(kintsugi, shim, tmp_path):
+    space = backed_up(kintsugi, tmp_path, "files", {"d/raced": b"needle", "d/gone": b"old"})
+    with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--prefix", "d/", PAUSE_AT_TEXT="needle") as restore:
+        assert restore.has_paused()
+        space.write({"d/raced": b"new"})
+        code, said = restore.finish()
+    assert space.read() == {"d/raced": b"new", "d/gone": b"old"}
+    assert code == 1 and "--replace overwrites 'd/raced'." in said, said
+
+
+def test_prefix_restores_the_directories_above_it_only_if_they_are_missing(kintsugi, tmp_path):
+    space = Space.create(kintsugi, "shop", "files", {"home/docs/a": b"secret", "ho": b""})
+    home = {"Bucket": "shop", "Key": "home/"}
+    space.s3.put_object(**home, Metadata={"mode": "16832"})
+    kintsugi("backup", "create", tmp_path)
+    space.write({})
+    for mode in "16832", "16872":
+        kintsugi("backup", "restore", tmp_path, "--space", "shop", "--prefix", "home/docs/", "--replace")
+        assert space.keys() == {"home/", "home/docs/a"}
+        assert space.s3.head_object(**home)["Metadata"]["mode"] == mode
+        space.s3.put_object(**home, Metadata={"mode": "16872"})
+
+
+def test_a_replaced_bucket_keeps_its_live_keys(kintsugi, tmp_path):
+    kintsugi("space", "create", "shop", "--kind", "files")
+    revoked = kintsugi("files", "key", "create", "shop")
+    saved = kintsugi("files", "key", "list")
+    kintsugi("backup", "create", tmp_path)
+    kintsugi("files", "key", "drop", revoked["access_key"])
+    kintsugi("files", "key", "create", "shop")
+    for wanted in kintsugi("files", "key", "list"), saved:
+        kintsugi("backup", "restore", tmp_path, "--space", "shop", "--replace")
+        assert kintsugi("files", "key", "list") == wanted
+        kintsugi("space", "drop", "shop")
+
+
+def test_default_gets_its_read_mode(kintsugi, tmp_path):
+    kintsugi("space", "alter", "default", "--reads", "lease")
+    kintsugi("backup", "create", tmp_path)
+    kintsugi("space", "alter", "default", "--reads", "quorum")
+    kintsugi("backup", "restore", tmp_path, "--space", "default", "--replace")
+    assert listed(kintsugi)["default"].get("reads") == "lease"
+    kintsugi("space", "alter", "default", "--reads", "quorum")
+
+
+@LONG
+def test_an_object_that_fails_does_not_cost_the_rest_of_a_dump(kintsugi, tmp_path):
+    space = Space.create(kintsugi, "shop", "postgres", OLD)
+    with space.sql() as sql:
+        sql.execute("create table n as select 1 n; create materialized view m as select 1 / n.n from n")
+        sql.execute("update n set n = 0")
+    kintsugi("backup", "create", tmp_path)
+    space.write(NEW)
+    words = ["backup", "restore", tmp_path, "--space", "shop"]
+    assert "division by zero" in kintsugi.refusal(*words, "--as", "new")
+    assert Space(kintsugi, "new").read() == OLD
+    assert "--as restores the rest" in kintsugi.refusal(*words, "--replace")
+    assert space.read() == NEW
 
 
 @pytest.mark.parametrize("damaged", ["large", "small-00", "small-20"])

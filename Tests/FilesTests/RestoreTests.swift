@@ -22,6 +22,17 @@ import Testing
         #expect(file.number > 500)
     }
 
+    @Test func aBatchThatDoesNotOverwriteAddsOnlyWhatIsMissing() {
+        #expect(self.machine.send(.restore([self.entry("a")], lastNumber: 0), version: 8) == .done)
+        let before = self.machine.ask(.object(key: [97], .all, limit: 1))
+        let batch = FilesCommand.restore(
+            [self.entry("a", .bytes([2])), self.entry("b")], lastNumber: 0, overwrites: false)
+        #expect(self.machine.send(batch, version: 8) == .refused(.malformed))
+        #expect(self.machine.send(batch, version: 9) == .done)
+        #expect(self.machine.ask(.object(key: [97], .all, limit: 1)) == before)
+        #expect(self.machine.fileCount == 2)
+    }
+
     @Test func aRefusedBatchChangesNothing() {
         let unknown = ContentSource.parts(upload: 7, key: [1], 1...1, offset: 0, length: 1)
         for bad in [self.entry(""), self.entry("b", unknown), RestoredEntry(key: [98], file: nil)] {

@@ -25,10 +25,17 @@ extension FilesCommand {
         guard let setting = BucketSetting.allCases.first(where: { $0.name == name }) else {
             return .setting(name: name, value: value)
         }
-        guard setting == .lifecycle, var lifecycle = Lifecycle(encoded: value) else {
+        guard setting == .lifecycle, let lifecycle = Lifecycle(encoded: value) else {
             return .configure(setting, value)
         }
-        for at in lifecycle.rules.indices { lifecycle.rules[at].isEnabled = false }
-        return .configure(.lifecycle, lifecycle.encoded)
+        return .configure(.lifecycle, lifecycle.disabled.encoded)
+    }
+}
+
+extension Lifecycle {
+    var disabled: Lifecycle {
+        var copy = self
+        for at in copy.rules.indices { copy.rules[at].isEnabled = false }
+        return copy
     }
 }

@@ -185,7 +185,8 @@ package enum FilesCommand: Hashable, Sendable {
     case openSession(nonce: UInt64)
     case closeSession(MountSessionID)
     /// Adds entries of a backup. Later files get numbers above `lastNumber`, so they share no inode with restored ones.
-    case restore([RestoredEntry], lastNumber: UInt64)
+    /// Unless it `overwrites`, it skips the keys that have an object.
+    case restore([RestoredEntry], lastNumber: UInt64, overwrites: Bool = true)
     /// As `describe`, if the metadata is still `from`. Otherwise a change of tags could bring back an ACL that was just withdrawn.
     case amend(key: [UInt8], number: UInt64, from: [UInt8], to: [UInt8])
     /// Nil removes the setting.
@@ -211,6 +212,7 @@ package enum FilesCommand: Hashable, Sendable {
         case .numbered(_, let command): max(Feature.mountSessions.version, command.version)
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version
         case .unlink, .rename, .write(.parts, _, _, _), .write(.several, _, _, _): Feature.mounts.version
+        case .restore(_, _, false): Feature.histories.version
         case .dismiss, .openSession, .closeSession, .restore: Feature.mountSessions.version
         case .amend, .configure, .removeVersions, .close: Feature.bucketSettings.version
         default: 2

@@ -14,6 +14,7 @@ package struct RestoreJob {
 
     private var sources: [RestoreSource]
     private let users: UserExport?
+    private let keepsCredentials: Bool
     private let repository: Repository
     private let cluster: ClusterClient
 
@@ -24,6 +25,7 @@ package struct RestoreJob {
     ) {
         self.sources = sources
         self.users = manifest?.users
+        self.keepsCredentials = manifest == nil
         self.repository = repository
         self.cluster = cluster
     }
@@ -52,6 +54,7 @@ package struct RestoreJob {
                 self.restored += names
                 failures += self.sources.filter { names.contains($0.name) }.compactMap(\.gap)
             } catch {
+                if error is PartlyRestored { self.restored += names }
                 failures.append("restoring '\(names.joined(separator: "', '"))': \(phrase(for: error))")
             }
         }
@@ -97,7 +100,9 @@ package struct RestoreJob {
 
     private func carryOut(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws {
         let orders = step.spaces.flatMap { space in
-            self.sources.filter { $0.name == space.name }.map { SpaceRestorer.Order(source: $0, definition: space) }
+            self.sources.filter { $0.name == space.name }.map {
+                SpaceRestorer.Order(source: $0, definition: space, keepsCredentials: self.keepsCredentials)
+            }
         }
         switch step {
         case .create: try SpaceReplacement(orders, by: restorer).create()

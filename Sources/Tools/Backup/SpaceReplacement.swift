@@ -35,18 +35,22 @@ final class SpaceReplacement {
 
     private func create(_ order: SpaceRestorer.Order) throws {
         guard self.restorer.canSwap else { return try self.restorer.createInPlace(order) }
+        var flaw: PartlyRestored?
         let staged = try self.withTemporary(like: order.definition) { staged in
-            try self.restorer.fill(staged, order)
+            do { try self.restorer.fill(staged, order) } catch let error as PartlyRestored { flaw = error }
             return staged.name
         }
         try self.restorer.swap([staged], into: order.definition.name)
         self.temporaries.removeAll { $0 == staged }
         try self.restorer.protect(order.definition)
+        if let flaw { throw flaw }
     }
 
     /// Returns the names of the staged spaces, or nil if they do not fit.
     private func buildBeside() throws -> [String]? {
-        do { return try self.orders.map(self.build) } catch is NoRoom { return nil }
+        do { return try self.orders.map(self.build) } catch is NoRoom { return nil } catch let flaw as PartlyRestored {
+            throw BackupError("\(flaw.cause). --as restores the rest beside the live space")
+        }
     }
 
     private func build(_ order: SpaceRestorer.Order) throws -> String {
@@ -69,6 +73,7 @@ final class SpaceReplacement {
                     try self.restorer.checkRoom(for: order, placedLike: $0, insteadOf: live)
                 }
                 try self.dropTemporaries()
+                try self.restorer.readLiveKeys(for: order)
             }
             for order in self.orders { try self.restorer.announceDeletion(of: order.definition.name, because: reason) }
         }

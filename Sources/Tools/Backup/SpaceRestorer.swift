@@ -10,21 +10,26 @@ final class SpaceRestorer {
         var source: RestoreSource
         /// As this cluster can have it.
         var definition: SpaceDefinition
+        /// The restore is of chosen spaces, so it neither revives nor revokes a credential.
+        var keepsCredentials: Bool
     }
 
     static let nothingReplaced = "This restore has not replaced it"
     /// In which nodes free the memory and the files of a dropped space.
     private static let freeingTime: UInt64 = 10_000_000_000
+    private static let secondsForKeys: UInt64 = 15
 
     let cluster: ClusterClient
     /// False during a rolling upgrade.
     let canSwap: Bool
+    private let canSkipObjects: Bool
     private let repository: Repository
     private let progress: BackupProgress
     private let warn: (String) -> Void
     /// Those that understand a request for a version of PostgreSQL.
     private let upgradedNodes: [Int]
     private var lastDrop: UInt64?
+    private var liveKeys: [String: BucketRestorer.Settings] = [:]
 
     init(
         from repository: Repository, into cluster: ClusterClient, progress: @escaping BackupProgress,
@@ -38,6 +43,7 @@ final class SpaceRestorer {
         _ = try cluster.ask(.backup(.status), for: BackupStatus.self)
         let list = try cluster.ask(.node(.list), for: NodeList.self)
         self.canSwap = list.version ?? 0 >= Int(Feature.spaceSwaps.version)
+        self.canSkipObjects = list.version ?? 0 >= Int(Feature.histories.version)
         self.upgradedNodes = list.nodes.filter { $0.version ?? 0 >= Int(Feature.spaceSwaps.version) }.map(\.id)
     }
 
@@ -61,11 +67,9 @@ final class SpaceRestorer {
             try self.checkRoom(for: order, placedLike: live, insteadOf: live)
             try self.announceDeletion(of: name, because: "it cannot be swapped")
         }
-        var isRepeated = false
         try self.cluster.retrying {
-            defer { isRepeated = true }
             let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
-            try contents.sender.makeRoom(in: name, replaces: replaces || isRepeated)
+            try contents.sender.makeRoom(in: name, replaces: replaces)
             try contents.restore(from: self.reader(of: order))
         }
         let wanted = order.definition.settings
@@ -73,13 +77,17 @@ final class SpaceRestorer {
             name,
             SpaceSettings(
                 strategy: wanted.strategy, copies: wanted.copies, minCopies: wanted.minCopies, maxLag: wanted.maxLag))
+        try self.limit(name, as: wanted)
         try self.protect(order.definition)
     }
 
     func merge(_ order: Order, overwrites: Bool) throws {
+        if !overwrites, !self.canSkipObjects {
+            self.warn("until all nodes are upgraded, this can overwrite objects that clients create meanwhile")
+        }
         let kept = try self.cluster.retrying {
             try BucketRestorer(order.definition.name, in: self.cluster, from: self.reader(of: order), of: order.source)
-                .merge(overwrites: overwrites)
+                .merge(overwrites: overwrites, canSkip: self.canSkipObjects)
         }
         guard !kept.isEmpty else { return }
         let failure = "missing objects are restored, but only --replace overwrites \(listed(keys: kept))"
@@ -111,8 +119,10 @@ final class SpaceRestorer {
     /// Tries once, and compares the result with the backup.
     ///
     /// - Parameter memory: the most that a cache may take. It then evicts nothing, and throws `NoRoom` instead.
+    /// - Throws: `PartlyRestored` only after all else is done.
     func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil) throws {
         let reader = try self.reader(of: order)
+        var flaw: PartlyRestored?
         switch space.kind {
         case .cache:
             guard let number = space.number else { throw BackupError("the new cache has no number") }
@@ -120,20 +130,40 @@ final class SpaceRestorer {
             contents.room = memory
             try contents.restore(from: reader)
         case .database: try DatabaseContents(cluster: self.cluster, name: space.name).restore(from: reader)
-        case .postgres: try PostgresContents(cluster: self.cluster, name: space.name).restore(from: reader)
+        case .postgres:
+            let contents = PostgresContents(cluster: self.cluster, name: space.name)
+            do { try contents.restore(from: reader) } catch let error as PartlyRestored { flaw = error }
         case .files:
-            try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source)
-                .fill(withAccessKeys: !order.source.isRenamed)
+            try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source).fill {
+                try self.readLiveKeys(for: order)
+                // A key opens only one bucket.
+                return order.source.isRenamed ? [] : self.liveKeys[order.definition.name]
+            }
         default: throw BackupError("this program cannot restore the kind \(space.kind)")
         }
         let wanted = order.definition.settings
-        var limits = SpaceSettings(maxMemory: wanted.maxMemory)
-        limits.maxDisk = wanted.maxDisk
-        limits.reads = wanted.reads
-        try self.alter(space.name, limits)
+        try self.limit(space.name, as: wanted)
         if let old = wanted.postgresVersion, let new = space.postgres?.version, new != old {
             self.warn("\(order.definition.name) gets PostgreSQL \(new), because too few nodes have \(old)")
         }
+        if wanted.extensions?.contains("pg_cron") == true {
+            self.warn("the pg_cron jobs in \(order.definition.name) run again: check cron.job")
+        }
+        if let flaw { throw flaw }
+    }
+
+    /// Of the bucket that the order replaces, if any. That it does not answer may be the reason for the restore.
+    func readLiveKeys(for order: Order) throws {
+        let name = order.definition.name
+        guard order.keepsCredentials, !order.source.isRenamed, order.definition.kind == .files,
+            try self.space(named: name)?.kind == .files
+        else { return }
+        self.liveKeys[name] = try? Impatience.after(seconds: Self.secondsForKeys) {
+            try BucketRestorer.accessKeys(of: name, in: self.cluster)
+        }
+        guard self.liveKeys[name] == nil else { return }
+        self.warn(
+            "\(name) does not answer, so it gets the S3 keys of the backup, including any that were revoked since")
     }
 
     /// The last moment at which an interruption costs nothing.
@@ -205,16 +235,26 @@ final class SpaceRestorer {
         throw BackupError("the nodes lack the memory or the disk space for it, even in place of the live space")
     }
 
+    /// The catalog spares a space that is newer than the staged one. An older one is in this list, perhaps still staged.
     /// Once the staged space is swapped in or dropped, a swap changes nothing.
     private func checkIsFree(_ name: String, for staged: [String]) throws {
-        let names = try self.cluster.askOnce(.space(.list), for: SpaceList.self).spaces.map(\.name)
-        guard names.contains(name), staged.contains(where: names.contains) else { return }
+        let spaces = try self.cluster.askOnce(.space(.list), for: SpaceList.self).spaces
+        guard let own = spaces.firstIndex(where: { staged.contains($0.name) }),
+            spaces.contains(where: { $0.name == name }) || spaces[..<own].contains(where: { $0.replaces == name })
+        else { return }
         throw BackupError("somebody else has created '\(name)' during the restore")
     }
 
     /// A node brings its catalog up to date before it lists the spaces.
     private func awaitCatalogs() {
         for node in self.cluster.nodes { _ = try? self.cluster.askOnce(.space(.list), at: node, for: SpaceList.self) }
+    }
+
+    private func limit(_ name: String, as wanted: SpaceSettings) throws {
+        var limits = SpaceSettings(maxMemory: wanted.maxMemory)
+        limits.maxDisk = wanted.maxDisk
+        limits.reads = wanted.reads
+        try self.alter(name, limits)
     }
 
     private func alter(_ name: String, _ settings: SpaceSettings) throws {

@@ -104,6 +104,7 @@ package final class PastCluster {
         self.copies = walk.runs.compactMap { ($0.replay as? WALReplay)?.copy }
         self.compared = replays.reduce(0) { $0 + $1.compared }
 
+        try self.disableLifecycles(of: walk.runs)
         var groups = try replays.map { try $0.finish() }
         if !groups.contains(where: { $0.group == .default }) { groups.append(RecoveredGroup(group: .default)) }
         let members = catalog.register.nodes.map(\.member)
@@ -170,6 +171,16 @@ package final class PastCluster {
         }
         guard self.plan.isWhole else { return }
         self.missing = known.filter { space in !self.plan.spaces.contains { $0.parent == space.group.id } }.map(\.name)
+    }
+
+    /// The node's clock runs on, so the rules would delete the objects that the moment was chosen for.
+    private func disableLifecycles(of runs: [BatchWalk.Run]) throws {
+        for run in runs where !self.purpose.isRecovery || run.part.limit != nil {
+            guard try (run.replay as? GroupReplay)?.disableLifecycle() == true, self.purpose.isRecovery else {
+                continue
+            }
+            self.caveats.append("the lifecycle rules of '\(run.part.chain.source.space)' come back disabled")
+        }
     }
 
     private func fillChunks(of runs: [BatchWalk.Run], key: HashKey) throws {

@@ -31,7 +31,7 @@ extension FilesCommand {
         case .numbered(_, let command): command.demand
         case .write(_, .handle, _, _): nil
         case .write(let source, _, _, _): ContentsDemand([source])
-        case .restore(let entries, _): ContentsDemand(entries.map(\.contents))
+        case .restore(let entries, _, _): ContentsDemand(entries.map(\.contents))
         case .leased(_, .create(_, _, _, let contents, _, _)): ContentsDemand(inline: contents.count)
         case .leased(_, .patch(let patch)): patch.writes.isEmpty ? nil : ContentsDemand([patch.data] + patch.sources)
         case .leased(_, .link), .beginUpload: ContentsDemand()

@@ -5,7 +5,7 @@ extension FilesCommand {
         case .write(let source, _, _, _): source.newChunks
         case .pack(let packs, _): packs.map(\.chunk)
         case .relocate(let relocation, _): [relocation.chunk].compactMap { $0 }
-        case .restore(let entries, _): entries.flatMap { $0.contents.newChunks }
+        case .restore(let entries, _, _): entries.flatMap { $0.contents.newChunks }
         case .leased(_, .patch(let patch)): ([patch.data] + patch.sources).flatMap(\.newChunks)
         case .numbered(_, let command): command.newChunks
         case .claim, .settle, .spread, .locate, .place, .whole, .discard, .describe, .remove, .unlink, .rename,

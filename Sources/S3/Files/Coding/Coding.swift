@@ -332,10 +332,11 @@ extension FilesCommand {
         case .closeSession(let session):
             out.append(20)
             out.append(session)
-        case .restore(let entries, let lastNumber):
+        case .restore(let entries, let lastNumber, let overwrites):
             out.append(Self.restoreKind)
             out.append(all: entries) { $0 += $1.encoded }
             out.append(littleEndian: lastNumber)
+            if !overwrites { out.append(0) }
         case .configure(let setting, let value):
             out += [Self.configureKind, setting.rawValue, value == nil ? 0 : 1]
             if let value { out.append(string: value) }
@@ -483,7 +484,10 @@ extension FilesCommand {
         case 20: self = .closeSession(try reader.mountSession())
         case Self.restoreKind:
             let entries = try reader.all { reader throws(MalformedBytes) in try RestoredEntry(&reader) }
-            self = .restore(entries, lastNumber: try reader.read(UInt64.self))
+            let lastNumber = try reader.read(UInt64.self)
+            let overwrites = reader.remaining == 0
+            if !overwrites, try reader.flag() { throw MalformedBytes("an unknown condition") }
+            self = .restore(entries, lastNumber: lastNumber, overwrites: overwrites)
         case Self.configureKind:
             guard let setting = BucketSetting(rawValue: try reader.read(UInt8.self)) else {
                 throw MalformedBytes("an unknown setting")

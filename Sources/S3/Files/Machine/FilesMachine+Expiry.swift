@@ -40,6 +40,13 @@ extension FilesMachine {
         self.map[Key.sweepSharesFiles] = [1]
     }
 
+    /// For a state that is rebuilt from an archive, and that no node has loaded yet. Returns whether any rule was enabled.
+    package func disableLifecycle() throws -> Bool {
+        guard let sweep else { return false }
+        try self.configure(.lifecycle, self.lifecycle.disabled.encoded, at: sweep.due)
+        return true
+    }
+
     func expire(at now: WallTime) {
         guard !self.lifecycle.rules.isEmpty, var sweep = self.sweep, sweep.due <= now else { return }
         self.sharesFiles = self.map[Key.sweepSharesFiles] != nil

@@ -249,7 +249,9 @@ package final class FilesMachine: StateMachine {
             return .done
         case .snapshot(let label): return try self.takeSnapshot(label, at: time)
         case .dropSnapshot(let label): return try self.dropSnapshot(label)
-        case .restore(let entries, let lastNumber): return try self.restore(entries, lastNumber: lastNumber, at: time)
+        case .restore(let entries, let lastNumber, let overwrites):
+            let wanted = entries.filter { overwrites || self.names.file(at: $0.key) == nil }
+            return try self.restore(wanted, lastNumber: lastNumber, at: time)
         case .release: return .releasing(self.hasFilesToRelease)
         }
     }

@@ -6,6 +6,8 @@ package struct DumpHeader: Sendable {
     package static let maxBytes = 16 << 20
     /// The SQLSTATE of an import that has failed without storing anything.
     package static let refusalCode = "55000"
+    /// That of a restore that has stored all but the objects that failed.
+    package static let partialCode = "22000"
 
     private let json: String
 

@@ -27,6 +27,7 @@ package struct WALReader {
         var switchesSegment: Bool { self.resourceManager == 0 && self.operation == 0x40 }
         /// `COMMIT`, `PREPARE TRANSACTION` or `COMMIT PREPARED`.
         var commits: Bool { self.resourceManager == 1 && [0x00, 0x10, 0x30].contains(self.operation & 0x70) }
+        var changesSequence: Bool { self.resourceManager == 15 }
         var isMessage: Bool { self.resourceManager == 21 }
         /// Of most records, only the first page's name matters.
         var bytesOfInterest: Int {
@@ -52,6 +53,8 @@ package struct WALReader {
     package private(set) var commits = 0
     /// The last one that was read.
     package private(set) var record = WALRecord.other
+    /// Whether that one sets or advances a sequence, which takes effect without a commit.
+    package private(set) var changesSequence = false
 
     private let limit: LSN
     private let segmentBytes: LSN
@@ -145,6 +148,7 @@ package struct WALReader {
         let alignment = header.switchesSegment ? self.segmentBytes : 8
         self.end = (position + alignment - 1) / alignment * alignment
         self.previousStart = start
+        self.changesSequence = header.changesSequence
         self.isVisible = InvisibleWAL.isVisible(manager: header.resourceManager, info: header.info)
         self.record = WALRecord(
             manager: header.resourceManager, info: header.info, transaction: header.transaction, body: body)

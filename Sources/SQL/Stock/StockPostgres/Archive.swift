@@ -36,6 +36,10 @@ struct Archive {
             }
             try self.gate.hold()
             try self.send(PostgresMessage(kind: "C", body: PostgresMessage.strings(["COPY 0"])), Self.ready)
+        } catch let errors as ClientTools.IgnoredErrors {
+            // The client keeps the space, so this is an acknowledgement. It fails if the errors came of a failover.
+            try self.gate.hold()
+            try self.send(.fatal(DumpHeader.partialCode, "\(errors)", hint: "See the primary's pg_restore.log."))
         } catch {
             let code = error is DumpRestore.Refused ? DumpHeader.refusalCode : "58000"
             try self.send(.fatal(code, "\(error)", hint: "See the primary's postgres.log."))

@@ -7,6 +7,11 @@ import Replication
 
 /// Runs PostgreSQL's client programs against this node's server.
 struct ClientTools {
+    /// `pg_restore` has come to the end of its dump, but some objects have failed.
+    struct IgnoredErrors: Error, CustomStringConvertible {
+        var description: String
+    }
+
     let space: PostgresSpace
     let keepWaiting: KeepWaiting
 
@@ -38,14 +43,19 @@ struct ClientTools {
         defer { child.signal(SIGKILL) }
         try body(wire)
         guard child.wait(self.keepWaiting), child.exitCode == 0 else {
-            throw Failure("\(tool) failed: \(try Self.firstError(in: logPath))")
+            throw try Self.failure(of: tool, in: logPath)
         }
     }
 
-    /// Many warnings may come before it.
-    private static func firstError(in log: String) throws -> String {
+    /// Many warnings may come before the first error.
+    private static func failure(of tool: String, in log: String) throws -> any Error {
         let lines = String(decoding: try Files.read(log, limit: 4 << 20), as: UTF8.self).fields("\n")
         let start = lines.firstIndex { $0.contains(": error: ") } ?? 0
-        return String(decoding: lines[start...].joined(separator: "\n").utf8.prefix(1000), as: UTF8.self)
+        let text = String(decoding: lines[start...].joined(separator: "\n").utf8.prefix(1000), as: UTF8.self)
+        // Its exit code is the same as when it gives up.
+        guard let count = lines.last?.removing(prefix: "pg_restore: warning: errors ignored on restore: ") else {
+            return Failure("\(tool) failed: \(text)")
+        }
+        return IgnoredErrors(description: "\(tool) failed for \(count) of its statements: \(text)")
     }
 }

@@ -40,13 +40,14 @@ struct DumpRestore {
         let outcome = Result { try self.load(&dump, &editor) }
         let bystanders = RoleKeeper.administrators(of: self.space).filter { !editor.owners.contains($0) }
         let after = script.after(bystanders: bystanders)
-        if case .failure(let error) = outcome {
+        if case .failure(let error) = outcome, !(error is ClientTools.IgnoredErrors) {
             // What a restore has brought back is worth its roles' memberships.
             try self.runAsSuperuser(self.isImport ? RestoreScript.cleanUp : after)
             throw self.isImport && self.tools.keepWaiting() ? Refused(description: "\(error)") : error
         }
         try self.runAsSuperuser(after)
         if !self.isImport { try self.inheritSlots() }
+        try outcome.get()
     }
 
     /// The live space that this one will replace may have slots that are newer than the backup.

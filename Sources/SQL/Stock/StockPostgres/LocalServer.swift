@@ -221,6 +221,11 @@ final class LocalServer {
         var settings = self.specification.serverSettings(
             database: self.space.name, limits: self.limits, follower: follower)
         if self.running?.isHurried == true { settings["wal_init_zero"] = "off" }
+        if !self.space.node.runsJobs {
+            // pg_cron finds no jobs there. Before version 1.6 it has no switch, and it takes a limit of 0 jobs for 1.
+            settings["cron.database_name"] = "template1"
+            settings["max_logical_replication_workers"] = "0"
+        }
         try self.directory.configure(settings, primary: primary)
     }
 

@@ -19,14 +19,17 @@ package struct StockPostgresService: Service {
     package var router: any SessionRouter { self.sessions }
     private let sessions = Router()
     private let programs: String?
+    private let runsJobs: Bool
     private let address: (host: String, port: Int)?
 
     /// - Parameters:
     ///   - programs: PostgreSQL's directory, or nil to look in the usual places.
     ///   - address: for peers, or nil for one beside the node's own.
-    package init(programs: String?, address: (host: String, port: Int)?) {
+    ///   - runsJobs: false for a node that serves the past.
+    package init(programs: String?, address: (host: String, port: Int)?, runsJobs: Bool) {
         self.programs = programs
         self.address = address
+        self.runsJobs = runsJobs
     }
 
     package func open(_ context: ServiceContext) -> OpenService {
@@ -42,7 +45,9 @@ package struct StockPostgresService: Service {
             return self.sessions.admit(request)
         }
         let ownHost = self.address.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0.host }
-        let node = NodeLink(context, port, advertisedHost: ownHost ?? context.advertisedHost, programs: self.programs)
+        let node = NodeLink(
+            context, port, advertisedHost: ownHost ?? context.advertisedHost, programs: self.programs,
+            runsJobs: self.runsJobs)
         self.sessions.databases.withLock {
             $0 = DatabaseTunnel(port, node: node.me, advertisedHost: node.advertisedHost)
         }
@@ -59,14 +64,16 @@ final class NodeLink: Sendable {
     let port: TunnelPort
     let advertisedHost: String
     let programs: String?
+    let runsJobs: Bool
     /// Nil once the node has stopped.
     let service = Mutex<NIOLoopBound<RunningPostgres>?>(nil)
 
-    init(_ context: ServiceContext, _ port: TunnelPort, advertisedHost: String, programs: String?) {
+    init(_ context: ServiceContext, _ port: TunnelPort, advertisedHost: String, programs: String?, runsJobs: Bool) {
         self.context = context
         self.port = port
         self.advertisedHost = advertisedHost
         self.programs = programs
+        self.runsJobs = runsJobs
     }
 
     var me: Int { Int(self.context.configuration.node) }

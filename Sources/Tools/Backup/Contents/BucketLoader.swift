@@ -13,15 +13,17 @@ struct BucketLoader {
 
     private let bucket: BucketClient
     private let lastNumber: UInt64
+    private let overwrites: Bool
     private var entries: [RestoredEntry] = []
     private var commandBytes = 0
     private var upload: UInt64?
     private var partCount = 0
     private var unsent: [(request: MountRequest, bytes: [UInt8])] = []
 
-    init(_ bucket: BucketClient, lastNumber: UInt64) {
+    init(_ bucket: BucketClient, lastNumber: UInt64, overwrites: Bool = true) {
         self.bucket = bucket
         self.lastNumber = lastNumber
+        self.overwrites = overwrites
     }
 
     /// Those of restores that were killed. If such a restore still runs, it fails.
@@ -96,7 +98,7 @@ struct BucketLoader {
 
     mutating func commit() throws {
         try self.sendParts()
-        try self.bucket.call(.send(.restore(self.entries, lastNumber: self.lastNumber)))
+        try self.bucket.call(.send(.restore(self.entries, lastNumber: self.lastNumber, overwrites: self.overwrites)))
         if let upload = self.upload.take() { try self.bucket.call(.send(.abortUpload(upload, key: Self.uploadKey))) }
         self.entries = []
         self.commandBytes = 0

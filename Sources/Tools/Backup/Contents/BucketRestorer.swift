@@ -5,6 +5,8 @@ import Replication
 
 /// Writes the objects of a backup into a bucket, then reads them back and compares them.
 struct BucketRestorer {
+    typealias Settings = [(name: [UInt8], value: [UInt8])]
+
     /// Where a bucket keeps its access keys, among its settings.
     private static let accessKeyPrefix = Array("key/".utf8)
 
@@ -22,33 +24,47 @@ struct BucketRestorer {
         self.losses = source.losses
     }
 
+    static func accessKeys(of name: String, in cluster: ClusterClient) throws -> Settings {
+        let key = try cluster.ask(.files(.environment), for: FilesEnvironment.self)
+        let reply = try BucketClient(name, key: key, in: cluster).call(.ask(.settings(prefix: Self.accessKeyPrefix)))
+        guard case .settings(let settings) = reply else { throw BucketClient.unexpectedReply }
+        return settings.map { (name: $0.name, value: $0.value) }
+    }
+
     /// Into an empty bucket.
     ///
-    /// - Parameter withAccessKeys: false for a bucket of another name, since a key opens only one.
-    func fill(withAccessKeys: Bool) throws {
+    /// - Parameter accessKeys: called last. Nil stands for those of the backup.
+    func fill(accessKeys: () throws -> Settings?) throws {
         let stream = try BucketStream(self.reader)
-        for (name, value) in stream.settings where withAccessKeys || !name.starts(with: Self.accessKeyPrefix) {
-            try self.bucket.call(.send(.restoring(setting: name, value)))
-        }
+        try self.restore(stream.settings.filter { !$0.name.starts(with: Self.accessKeyPrefix) })
         var loader = BucketLoader(self.bucket, lastNumber: stream.lastNumber)
         try self.forEachEntry { try loader.add($0, from: self.reader) }
         try loader.commit()
         try self.forEachEntry { try self.compare($0, hasTime: ==) }
+        try self.restore(accessKeys() ?? stream.settings.filter { $0.name.starts(with: Self.accessKeyPrefix) })
+    }
+
+    private func restore(_ settings: Settings) throws {
+        for (name, value) in settings { try self.bucket.call(.send(.restoring(setting: name, value))) }
     }
 
     /// Into a live bucket, whose settings and other objects stay.
     ///
+    /// - Parameter canSkip: the nodes can skip a key that a client has written meanwhile.
     /// - Returns: the keys that have other contents there, and were not overwritten.
-    func merge(overwrites: Bool) throws -> [[UInt8]] {
-        var loader = BucketLoader(self.bucket, lastNumber: 0)
+    func merge(overwrites: Bool, canSkip: Bool) throws -> [[UInt8]] {
+        var loader = BucketLoader(self.bucket, lastNumber: 0, overwrites: overwrites || !canSkip)
         try loader.abortEarlierUploads()
         var untouched: Set<[UInt8]> = []
         var differing: [[UInt8]] = []
         try self.forEachEntry { entry in
-            if entry.object == nil, try self.bucket.hasDirectory(entry.key) { return }
-            if !overwrites, let wanted = entry.object, let live = try self.bucket.object(entry.key, limit: 0)?.file {
+            if entry.object == nil || entry.isDirectory(above: self.prefix), try self.bucket.hasDirectory(entry.key) {
                 untouched.insert(entry.key)
-                if live.tag != wanted.tag || live.size != wanted.size { differing.append(entry.key) }
+                return
+            }
+            if !overwrites, let isChanged = try self.isChanged(entry) {
+                untouched.insert(entry.key)
+                if isChanged { differing.append(entry.key) }
                 return
             }
             // A live file may have the inode, for example after a rename.
@@ -57,9 +73,23 @@ struct BucketRestorer {
             try loader.add(unlinked, from: self.reader)
         }
         try loader.commit()
-        // Below a directory that was renamed, no object is older than the rename.
-        try self.forEachEntry { if !untouched.contains($0.key) { try self.compare($0, hasTime: >=) } }
+        try self.forEachEntry { entry in
+            guard !untouched.contains(entry.key) else { return }
+            // Below a directory that was renamed, no object is older than the rename.
+            do { try self.compare(entry, hasTime: >=) } catch {
+                guard !overwrites, try self.isChanged(entry) == true else { throw error }
+                differing.append(entry.key)
+            }
+        }
         return differing
+    }
+
+    /// Nil unless both the backup and the bucket have an object of that key.
+    private func isChanged(_ entry: RestoredEntry) throws -> Bool? {
+        guard let wanted = entry.object, let live = try self.bucket.object(entry.key, limit: 0)?.file else {
+            return nil
+        }
+        return live.tag != wanted.tag || live.size != wanted.size
     }
 
     private func forEachEntry(_ body: (RestoredEntry) throws -> Void) throws {

@@ -32,6 +32,8 @@ struct BucketStream {
         self.records = records
     }
 
+    /// Includes the directories above the prefix, whose modes protect what is in them.
+    ///
     /// - Parameter body: may read the entry's contents from the reader.
     mutating func forEach(under prefix: [UInt8], _ body: (RestoredEntry) throws -> Void) throws -> Losses {
         var losses = Losses()
@@ -42,7 +44,7 @@ struct BucketStream {
                 let end = self.reader.position &+ entry.size
                 lastKey = entry.key
                 do {
-                    if entry.key.starts(with: prefix) { try body(entry) }
+                    if entry.key.starts(with: prefix) || entry.isDirectory(above: prefix) { try body(entry) }
                 } catch let damage as BackupError where damage.isDamage {
                     losses.keys.append(entry.key)
                     losses.cause = losses.cause ?? damage
@@ -61,6 +63,10 @@ extension RestoredEntry {
     var size: Int { Int(clamping: self.file?.size ?? 0) }
     /// Nil for a directory that is not an object.
     var object: FileDescription? { self.file.flatMap { $0.number == 0 && $0.status != nil ? nil : $0 } }
+
+    func isDirectory(above prefix: [UInt8]) -> Bool {
+        self.key.last == UInt8(ascii: "/") && prefix.dropLast().starts(with: self.key)
+    }
 }
 
 /// For a message: the first keys in quotation marks, and how many more there are.

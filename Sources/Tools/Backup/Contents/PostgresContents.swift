@@ -2,6 +2,13 @@ import BackupFormat
 import Client
 import PostgresAccess
 
+/// Some objects of a dump have failed, and the others are restored.
+struct PartlyRestored: Error, CustomStringConvertible {
+    let cause: String
+
+    var description: String { "\(self.cause). The rest of the space is restored" }
+}
+
 /// A space of stock PostgreSQL: an archive in `pg_dump`'s custom format, which the primary's node writes and reads.
 struct PostgresContents: SpaceContents {
     private static let messageBytes = 60 << 10
@@ -16,9 +23,16 @@ struct PostgresContents: SpaceContents {
     }
 
     func restore(from reader: SpaceReader) throws {
-        try self.send("RESTORE") { try reader.next() }
+        var errors: String?
+        do {
+            try self.send("RESTORE") { try reader.next() }
+        } catch let error as ClientError where error.code == DumpHeader.partialCode {
+            errors = error.description
+        }
         try reader.rewind()
-        try self.compare(with: reader)
+        let difference = try self.difference(from: reader)
+        if let errors { throw PartlyRestored(cause: [errors, difference].compactMap { $0 }.joined(separator: "; ")) }
+        if let difference { throw BackupError(difference) }
     }
 
     /// - Parameter next: the stream's next bytes, or nil at its end.
@@ -35,14 +49,14 @@ struct PostgresContents: SpaceContents {
     }
 
     /// Dumps the space again. The check has warned of a format that cannot be compared.
-    private func compare(with reader: SpaceReader) throws {
-        guard let saved = try PostgresArchive(reading: { try reader.next()?[...] }) else { return }
+    private func difference(from reader: SpaceReader) throws -> String? {
+        guard let saved = try PostgresArchive(reading: { try reader.next()?[...] }) else { return nil }
         let client = try self.connect(Self.timeoutMilliseconds.dump)
         try client.beginCopyOut("DUMP")
         guard let restored = try PostgresArchive(reading: { try client.nextCopied() }) else {
             throw BackupError("it cannot be compared with the backup, because the format of this pg_dump is unknown")
         }
-        if let difference = saved.difference(from: restored) { throw BackupError("after the restore, \(difference)") }
+        return saved.difference(from: restored).map { "after the restore, \($0)" }
     }
 
     func connect(_ timeout: Int, forSQL: Bool = false, asAdministrator: Bool = false) throws -> PostgresClient {

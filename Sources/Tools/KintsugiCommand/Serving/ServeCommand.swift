@@ -55,8 +55,7 @@ struct ServeCommand: AsyncParsableCommand {
         var settings = try self.flags.settings()
         // A temporary node has the old cluster's authority, and only this program's clients on loopback.
         if self.asOf != nil { settings.fill(from: [.tls: "off"], source: "the restore") }
-        let pageCacheBytes = self.asOf == nil ? nil : Self.temporaryPageCacheBytes
-        var configuration = try Self.configuration(from: settings, pageCacheBytes: pageCacheBytes)
+        var configuration = try Self.configuration(from: settings, isTemporary: self.asOf != nil)
         configuration.allowsTraps = self.allowTraps
         if configuration.tls?.issuer != nil { settings.fill(from: [.tls: "required"], source: "the seed") }
         configuration.monitor?.host.memory_bytes = MemoryLimit.ofProcess
@@ -162,7 +161,7 @@ struct ServeCommand: AsyncParsableCommand {
         return min(clients, wanted)
     }
 
-    static func configuration(from settings: Settings, pageCacheBytes: Int? = nil) throws(CommandFailure)
+    static func configuration(from settings: Settings, isTemporary: Bool = false) throws(CommandFailure)
         -> ServerConfiguration
     {
         guard settings[.node] != nil else { throw .usage("Specify the node's number: --node N.") }
@@ -205,9 +204,11 @@ struct ServeCommand: AsyncParsableCommand {
             redisListen: redis.host, advertised: given?.host, peer: moved.flatMap(HostPort.init)?.host ?? kept?.host)
         let advertised = (host: hosts.host(forListener: redis.host), port: given?.port ?? redis.port)
         let maxMemory = settings.bytes(.maxMemory) ?? Self.halfOfMemory()
+        let pageCacheBytes = isTemporary ? Self.temporaryPageCacheBytes : nil
         let stock = StockPostgresService(
             programs: settings.text(.postgresBin).map(KeptSettings.anchored),
-            address: settings.text(.postgresPeerListen).flatMap(HostPort.init).map { ($0.host, $0.port) })
+            address: settings.text(.postgresPeerListen).flatMap(HostPort.init).map { ($0.host, $0.port) },
+            runsJobs: !isTemporary)
         let services: [any Service] = [
             RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients)))
                 .withDiscovery(settings, hosts: hosts),

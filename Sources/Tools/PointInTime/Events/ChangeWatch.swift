@@ -2,7 +2,7 @@ import Cache
 import Files
 import Replication
 
-/// Looks at a state machine after each command of a replay. Expiry and eviction come between commands, and are no events.
+/// Looks at a state machine after each command of a replay. Expiry and eviction come between commands.
 protocol ChangeWatch: AnyObject {
     func begin(_ entry: Entry)
     func applied(_ command: UnsafeRawBufferPointer)
@@ -15,6 +15,7 @@ final class CountWatch: ChangeWatch {
 
     private let count: () -> Int
     private let unit: String
+    private let countsExpiry: Bool
     private let flushName: (UnsafeRawBufferPointer) -> String?
     private var falls: FallWatch
     private var flushes: [ArchiveEvent] = []
@@ -25,6 +26,7 @@ final class CountWatch: ChangeWatch {
     init(_ cache: CacheMachine, shards: Int) {
         self.count = { cache.count }
         self.unit = "keys deleted"
+        self.countsExpiry = false
         self.flushName = { command in
             Replay.words(of: command).lazy.map { $0.uppercased() }.prefix(1).first {
                 ["FLUSHALL", "FLUSHDB"].contains($0)
@@ -38,13 +40,21 @@ final class CountWatch: ChangeWatch {
     init(_ bucket: FilesMachine) {
         self.count = { Int(bucket.fileCount) }
         self.unit = "objects deleted"
+        self.countsExpiry = true
         self.flushName = { _ in nil }
         self.falls = FallWatch(threshold: Self.threshold)
     }
 
-    func begin(_ entry: Entry) {
-        self.mark = ChangeMark(time: entry.time, index: entry.index)
+    /// Lifecycle rules run after the last command of an entry.
+    private func endEntry() {
+        let before = self.last
         self.last = self.count()
+        if self.countsExpiry { self.falls.note(from: before, to: self.last, at: self.mark) }
+    }
+
+    func begin(_ entry: Entry) {
+        self.endEntry()
+        self.mark = ChangeMark(time: entry.time, index: entry.index)
     }
 
     func applied(_ command: UnsafeRawBufferPointer) {
@@ -60,7 +70,8 @@ final class CountWatch: ChangeWatch {
     }
 
     func finish() -> [ArchiveEvent] {
-        self.flushes
+        self.endEntry()
+        return self.flushes
             + self.falls.finish().map { fall in
                 var event = ArchiveEvent(fall, "", self.unit)
                 event.isMinor = !fall.isSharp

@@ -147,6 +147,13 @@ final class GroupReplay: StreamReplay {
         return written.digest
     }
 
+    /// Returns whether it is of a bucket that had an enabled rule.
+    func disableLifecycle() throws -> Bool {
+        guard try (self.replay.machine as? FilesMachine)?.disableLifecycle() == true else { return false }
+        try self.writeSnapshot()
+        return true
+    }
+
     /// Leaves the state on the disk, as a snapshot without a log.
     func finish() throws -> RecoveredGroup {
         if self.stored != self.mark { try self.writeSnapshot() }

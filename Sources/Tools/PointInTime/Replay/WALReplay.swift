@@ -21,6 +21,8 @@ final class WALReplay: StreamReplay {
     private let part: ReplayPlan.Part
     /// It reads on after it has stopped.
     private var read: StreamPosition
+    /// What it has read is complete up to this time.
+    private var readUntil = WallTime(nanoseconds: 0)
 
     init(_ part: ReplayPlan.Part) {
         self.position = part.base.base.position
@@ -40,20 +42,29 @@ final class WALReplay: StreamReplay {
         var reader = WALReader(bytes, at: start, segmentBytes: PostgresRebuild.segmentBytes)
         let hadStopped = self.firstLeftOut != nil
         var end = start
+        // Where a sequence first changes after the last commit that is included.
+        var uncommittedChange: UInt64?
         while reader.end < stretch.to.index, reader.readRecord() == nil {
             if case .commit(let commit) = reader.record { self.note(commitAt: commit.time, endingAt: reader.end) }
             guard self.firstLeftOut == nil else { continue }
             self.watch?.read(reader.record, endingAt: reader.end, tablesAfterwards: stretch.tables)
+            if case .commit = reader.record { uncommittedChange = nil }
+            if reader.changesSequence, self.isPastBase { uncommittedChange = uncommittedChange ?? end }
             end = reader.end
         }
         guard self.firstLeftOut != nil || end >= stretch.to.index else {
             throw BackupError("its WAL is invalid at \(end.postgresText)")
         }
-        if !hadStopped { try self.copy?.append(bytes.prefix(Int(end - start)), on: stretch.to.wal.timeline) }
+        let copied = self.firstLeftOut == nil ? end : uncommittedChange ?? end
+        if !hadStopped { try self.copy?.append(bytes.prefix(Int(copied - start)), on: stretch.to.wal.timeline) }
         if end > start { self.position = StreamPosition(index: end, hash: stretch.to.hash) }
         self.read = stretch.to
+        self.readUntil = stretch.until
         return self.firstLeftOut == nil
     }
+
+    /// A base needs all WAL that was written while it was taken.
+    private var isPastBase: Bool { max(self.time, self.readUntil) > self.part.base.base.time }
 
     private func note(commitAt time: WallTime, endingAt end: UInt64) {
         let isIncluded = self.part.includes(end, at: time)
