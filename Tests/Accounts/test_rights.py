@@ -4,6 +4,8 @@ import json
 import os
 import socket
 import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -189,3 +191,39 @@ def test_every_right_against_every_protocol_and_administrative_command(first, se
     audit = first.redis(None, "KINTSUGI AUDIT")
     assert all(text in audit for text in ["USER REMOVE cart", "KEY ROTATE", "postgres login"]), audit
     assert "secret" not in audit and newer["password"] not in audit
+
+
+def test_redis_rules_remove_the_rights_that_they_appear_to_remove(second):
+    def rights_after(rules):
+        assert second.redis(None, f"ACL SETUSER app {rules}") == "OK\n"
+        return next(user["rights"] for user in second.ask("user", "list")["users"] if user["user"] == "app")
+
+    assert rights_after("reset") == {"default": "write"}
+    assert rights_after("space:*:admin space:pay:admin RESET on +@all") == {"default": "write"}
+    assert rights_after("reset space:*:write") == {"*": "write"}
+    for right in ["none", "read"]:
+        assert "would still hold" in second.redis(None, f"ACL SETUSER app space:pay:{right}")
+    assert rights_after("space:pay:read space:*:none") == {"pay": "read"}
+    assert rights_after("reset") == {}
+    assert rights_after("space:*:admin") == {"*": "admin"}
+    assert rights_after("reset") == {"default": "write"}
+
+
+@pytest.mark.long
+def test_a_node_that_was_paused_refuses_a_dropped_master_key(tmp_path):
+    with LocalCluster(BINARY, tmp_path, PORT + 10) as cluster, ThreadPoolExecutor() as pool:
+        cluster.start(3)
+        cluster.ask("space", "create", "photos", "--kind", "files")
+        paused = Clients(cluster, 3)
+        # The first key is derived, and the second is in the catalog.
+        for _ in range(2):
+            master = cluster.ask("files", "env")
+            assert paused.s3(master, "photos/a", "-XPUT", "-dx", "--retry", "3") == "200"
+            cluster.kill(3, "STOP")
+            try:
+                cluster.ask("files", "key", "drop", master["access_key"])
+                writes = [pool.submit(paused.s3, master, "photos/a", "-XPUT", "-dx") for _ in range(4)]
+                time.sleep(0.5)
+            finally:
+                cluster.kill(3, "CONT")
+            assert {write.result() for write in writes} <= {"403", "503"}

@@ -141,6 +141,17 @@ def test_the_manual_leads_to_a_secure_cluster(ssh):
     assert (alone.returncode, alone.stdout.split()[:2]) == (1, ["PROBLEM", "health"])
 
 
+def test_setup_fails_if_the_node_cannot_start_on_a_used_directory(ssh):
+    host, setup = FOUNDERS[0], "kintsugi setup --seed"
+    succeed(ssh, host, "dpkg --install --no-triggers kintsugi_*.deb")
+    succeed(ssh, host, f"for seed in old new; do kintsugi init --peers {host} --out $seed; done")
+    succeed(ssh, host, f"{setup} old; {setup} old; systemctl stop kintsugi; rm -r /etc/kintsugi")
+    assert ssh(host, f"{setup} new").returncode == 73
+    succeed(ssh, host, "test ! -e /etc/kintsugi; chown root /var/lib/kintsugi/node.identity.b")
+    assert ssh(host, f"{setup} old").returncode == 1
+    assert "The node runs" in succeed(ssh, host, f"chown -R kintsugi /var/lib/kintsugi; {setup} old")
+
+
 def test_a_release_has_its_number_checksums_and_manual(release):
     number = subprocess.check_output([BINARY, "--version"], text=True).split()[0]
     checked = subprocess.check_output(["sha256sum", "--check", "SHA256SUMS"], cwd=release, text=True)

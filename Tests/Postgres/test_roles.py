@@ -114,6 +114,17 @@ def test_membership_follows_the_right(cluster, shop, user):
         shop.run("insert into t values (2)", **login)
 
 
+def test_a_former_writer_cannot_change_what_its_own_role_created(cluster, shop, user):
+    login = user("author", "write")
+    shop.run("set role none; create table own as select 1", **login)
+    cluster.ask("user", "grant", "author", "--space", "shop", "--can", "read")
+    assert shop.run("table own", **login) == [1]
+    for statement in ["insert into own values (2)", "drop table own"]:
+        with pytest.raises(errors.InsufficientPrivilege):
+            shop.run(statement, **login)
+    shop.run("drop table own")
+
+
 def test_migrations_create_roles_once_that_is_allowed(cluster, shop, user):
     writer = user("migrator", "write")
     if shop.version < 16:

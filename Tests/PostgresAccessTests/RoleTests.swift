@@ -32,6 +32,12 @@ import Testing
         #expect(!statements.contains { $0.hasPrefix("GRANT kintsugi_owner") })
     }
 
+    @Test(arguments: [Right.connect, .read, nil])
+    func onlyAWriterLosesItsObjectsWithItsRight(right: Right?) {
+        #expect(Self.state([Self.member(of: Role.owner)]).change(for: right, on: Self.modern).reassigns)
+        #expect(!Self.state([Self.member(of: Role.reader)]).change(for: right, on: Self.modern).reassigns)
+    }
+
     @Test func powersAreGivenOnlyOnceAllNodesKnowThemButAlwaysTaken() {
         let writer = [Self.member(of: Role.owner)]
         #expect(Self.state(writer).change(for: .admin, isAdministrator: true, on: Self.modern).statements == [])

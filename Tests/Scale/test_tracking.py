@@ -75,6 +75,15 @@ def test_a_user_hears_only_of_its_keys_and_redirects_only_to_itself(cluster):
     assert second.read() == ["invalidate", ["own:1"]]
 
 
+def test_the_right_to_connect_hears_of_no_keys(cluster):
+    web = cluster.ask("user", "add", "web", "--space", "*", "--can", "connect")
+    client, admin = Connection(cluster, 1, 0, "web", web["password"]), Connection(cluster, 1, 0)
+    assert [each.ask("CLIENT TRACKING ON BCAST") for each in (client, admin)] == ["OK", "OK"]
+    assert Connection(cluster, 1, 0).ask("SET secret 1") == "OK"
+    assert admin.read() == ["invalidate", ["secret"]]
+    assert client.ask("PING") == "PONG"
+
+
 def test_a_move_flushes_and_so_does_a_silent_leader(cluster):
     created = space(cluster, "create moved --copies 1")
     holder = created["nodes"][0]

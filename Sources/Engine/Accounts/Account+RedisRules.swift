@@ -48,7 +48,7 @@ extension Account {
         case "allcommands": self.addCommands("+@all")
         case "nocommands": self.addCommands("-@all")
         case "resetpass": self.credentials = []
-        case "reset": (self.isEnabled, self.credentials, self.redis) = (false, [], .nothing)
+        case "reset": (self.isEnabled, self.credentials, self.grants, self.redis) = (false, [], [], .nothing)
         case "clearselectors", "sanitize-payload": break
         case "nopass": throw AccountRefusal("a user needs a password")
         default:

@@ -34,12 +34,7 @@ extension Runtime {
         switch step {
         case .publish(let table, let leaseEnd): self.authenticator.publish(table, leaseEnd: leaseEnd.nanoseconds)
         case .reviewLogins: self.tellServices(.accountsChanged)
-        case .readCatalog:
-            self.catchUp { isCurrent in
-                self.access.catalogRead(isCurrent ? self.core.accounts.table : nil)
-                guard isCurrent else { return }
-                self.loop.assumeIsolated().execute { if !self.services.isEmpty { self.followAccounts() } }
-            }
+        case .readCatalog: self.catchUp { self.access.catalogRead($0 ? self.core.accounts.table : nil) }
         case .useKeys(let ring):
             self.nodes.keyRing = ring
             self.peerKeys.replace(with: ring.accepted)

@@ -1,5 +1,6 @@
 import Catalog
 import Formats
+import NIOCore
 import NodeCore
 import Platform
 import Replication
@@ -60,7 +61,10 @@ extension Runtime: SpaceDirectory {
 
     func catchUp(_ answer: @escaping (Bool) -> Void) {
         self.read([], in: .system) { reply in
-            if case .reply = reply { answer(true) } else { answer(false) }
+            guard case .reply = reply else { return answer(false) }
+            // Queued before the answer, so that a server that comes back to this loop finds the accounts of this read.
+            self.loop.assumeIsolated().execute { if !self.services.isEmpty { self.followAccounts() } }
+            answer(true)
         }
     }
 

@@ -59,7 +59,7 @@ package struct FilesClient: Sendable {
         }
     }
 
-    /// The same, with all that anybody had made before this call.
+    /// The same, with all that anybody had made before this call. The published accounts are then as current.
     package func currentSpaces() async throws -> [FilesSpace] {
         let knows: Bool = try await self.onCore { node, answer in node.spaces.catchUp(answer) }
         guard knows else { throw FilesFailure.notDone }

@@ -242,7 +242,7 @@ final class S3Listener: Sendable {
                     if let monitor = self.options.monitor, try await exchange.answerProbe(monitor) { break }
                     let arrival = monotonicNow()
                     defer {
-                        if exchange.lackedContents { self.options.monitor?.turnedAway(from: exchange.bucketAsked) }
+                        if exchange.lackedService { self.options.monitor?.turnedAway(from: exchange.bucketAsked) }
                         self.options.monitor?.record(
                             RequestSource(.s3, space: exchange.space), since: arrival,
                             hasFailed: !exchange.hasSucceeded,

@@ -38,9 +38,16 @@ extension UserPlan {
             if table[name] == nil {
                 account.isEnabled = false
                 account.redis = .nothing
-                if !rules.contains(where: { $0.lowercased().hasPrefix("space:") }) { account.grant(.write, in: space) }
             }
+            // What a new or reset user has in the selected space, unless rules name spaces. A reset raises no right.
+            let implied: Right? = table[name] == nil ? .write : account.right(in: space).map { min($0, .write) }
             try account.apply(rules, using: &random)
+            let sinceReset: [String] = rules.reversed().map { $0.lowercased() }.prefix { $0 != "reset" }
+            let named: [String] = sinceReset.compactMap { rule in
+                rule.hasPrefix("space:") ? rule.split(separator: ":").dropFirst().first.map { String($0) } : nil
+            }
+            if named.isEmpty, table[name] == nil || sinceReset.count < rules.count { account.grant(implied, in: space) }
+            try Self.checkGrants(of: account, in: named)
             try self.init(storing: account)
         case .remove(let names, let skipsUnknown):
             for name in names where !skipsUnknown || name == Account.defaultName {
@@ -96,9 +103,14 @@ extension UserPlan {
             throw AccountRefusal("name 1 to \(Account.maxGrants) spaces")
         }
         for space in spaces { account.grant(right, in: space) }
-        // Otherwise the command would appear to restrict, and would not.
-        if let wider = spaces.first(where: { account.right(in: $0) != right }) {
-            throw AccountRefusal("the user's right in all spaces (*) would still hold in '\(wider)': lower that first")
+        try Self.checkGrants(of: account, in: spaces)
+    }
+
+    /// Refuses a change that would appear to restrict, and would not.
+    private static func checkGrants(of account: Account, in spaces: [String]) throws(AccountRefusal) {
+        for space in spaces where account.right(in: space) != account.grants.first(where: { $0.space == space })?.right
+        {
+            throw AccountRefusal("the user's right in all spaces (*) would still hold in '\(space)': lower that first")
         }
     }
 

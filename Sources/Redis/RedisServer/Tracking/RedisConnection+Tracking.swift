@@ -264,7 +264,7 @@ extension RedisConnection {
     func broadcast(_ keys: [[UInt8]], of space: GroupID) {
         var keys = keys
         if let login = self.state.user?.login {
-            guard login.account.right(in: self.server.name(of: space)) != nil else { return }
+            guard login.account.has(.read, in: self.server.name(of: space)) else { return }
             keys = keys.filter(self.server.user(login, in: space).rules.mayRead)
         }
         for prefix in self.state.tracking?.prefixes ?? [] {

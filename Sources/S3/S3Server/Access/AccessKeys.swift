@@ -40,9 +40,10 @@ struct AccessKey: Sendable {
 final class AccessKeys: Sendable {
     private let firstMasterKey: S3Key
     let authenticator: Authenticator
+    private let masterKeyLease = MasterKeyLease()
     private let known = Mutex<[String: (key: AccessKey, until: NIODeadline)]>([:])
 
-    private static let lifetime = TimeAmount.seconds(5)
+    static let lifetime = TimeAmount.seconds(5)
     private static let maxKnown = 1000
 
     init(_ firstMasterKey: S3Key, _ authenticator: Authenticator) {
@@ -63,7 +64,12 @@ final class AccessKeys: Sendable {
             guard .now() < deadline else { throw Self.undecided }
             try await Task.sleep(for: .milliseconds(20))
         }
+        if id == (self.authenticator.table.masterKey ?? self.firstMasterKey).id {
+            guard await self.masterKeyLease.hold(through: node) else { throw Self.undecided }
+        }
         let table = self.authenticator.table
+        // A node that is stopping has an empty table, in which the first master key would be valid again.
+        guard self.authenticator.isLoaded else { throw Self.undecided }
         let master = table.masterKey ?? self.firstMasterKey
         if id == master.id { return AccessKey(secret: master.secret, mayWrite: true, bucket: nil) }
         if let login = table.login(accessKey: id) {
@@ -89,7 +95,8 @@ final class AccessKeys: Sendable {
             else { continue }
             self.known.withLock { known in
                 if known.count >= Self.maxKnown { known.removeAll() }
-                known[id] = (key, .now() + Self.lifetime)
+                // Counted from before the question, because its answer may be of any age.
+                known[id] = (key, deadline)
             }
             return key
         }

@@ -19,8 +19,8 @@ final class Exchange {
     var isKeptAlive: Bool
     private(set) var hasAnswered = false
     private(set) var hasSucceeded = false
-    /// It failed because too few nodes took or gave its contents, which the core does not see.
-    private(set) var lackedContents = false
+    /// It failed because too few nodes took or gave its contents, or its key could not be checked. The core sees neither.
+    private(set) var lackedService = false
     /// The name of the request's bucket, if it exists.
     private(set) var space = ""
     /// The client sends its body only once it is told to.
@@ -61,7 +61,7 @@ final class Exchange {
             self.hasSucceeded = true
         } catch {
             guard let answer = S3Error(answering: error) else { throw error }
-            if error is ChunkFailure { self.lackedContents = true }
+            if error is ChunkFailure { self.lackedService = true }
             // Half an answer cannot be taken back: the client sees that it is short.
             guard !self.hasAnswered else { return false }
             try await self.refuse(answer)
@@ -128,6 +128,9 @@ final class Exchange {
             let authenticator = self.server.keys.authenticator
             let user = authenticator.table.login(accessKey: signature.accessKey)?.account.name ?? ""
             authenticator.noteDenial(of: "s3 login", user: user, from: self.client?.ipAddress ?? "")
+            throw error
+        } catch let error as S3Error where error.status == .serviceUnavailable {
+            self.lackedService = true
             throw error
         }
         self.key = key

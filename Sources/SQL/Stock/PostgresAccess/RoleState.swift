@@ -133,6 +133,8 @@ package struct RoleState: Equatable, Sendable {
 
         let wanted = right.flatMap { Self.group(for: $0, on: server) }
         for membership in self.memberships where membership.group != wanted { revoke(membership) }
+        // A writer owns what it has created after `SET ROLE NONE`, and could go on changing that.
+        change.reassigns = wanted != Role.owner && self.memberships.contains { $0.group == Role.owner }
         guard let wanted, !self.memberships.contains(where: { $0.group == wanted }) else { return change }
         if wanted == Role.owner {
             // Two roles cannot be members of each other. Other grants depend on the superuser's, and go first.

@@ -152,7 +152,8 @@ final class RoleKeeper: Sendable {
     {
         if change.reassigns {
             space.logger.notice(
-                "a role becomes a writer's: its objects go to \(Role.owner)", metadata: ["role": "\(role.name)"])
+                "a role gets or loses the right to write: its objects go to \(Role.owner)",
+                metadata: ["role": "\(role.name)"])
             try Self.runInDatabase("REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
         }
         if !change.statements.isEmpty { try sql.run(change.statements.joined(separator: ";")) }

@@ -112,6 +112,14 @@ struct SetupCommand: ParsableCommand {
             try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir]
             ?? (self.into == nil ? "/var/lib/kintsugi" : nil)
         let formatted = data.flatMap { DataDirectory.seed(path: $0, cluster: seed.cluster)?.seed }
+        if let data, formatted == nil, DataDirectory.seed(path: data) != nil {
+            throw CommandFailure(
+                code: 73,
+                message: """
+                    \(data) has the data of another cluster. Nothing was changed. Use that cluster's seed, or move the \
+                    directory's contents away and run this again.
+                    """)
+        }
         let founders = [installed, formatted].compactMap { $0?.peers.map(\.member) }
         guard founders.contains(where: { $0 != seed.peers.map(\.member) }) else { return }
         throw CommandFailure(
@@ -271,24 +279,33 @@ struct SetupCommand: ParsableCommand {
         try Self.start("kintsugi.service", restarts: restarts)
         let path = directory + "/node.yaml"
         let data = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir] ?? "/var/lib/kintsugi"
-        // The node saves its settings as soon as it has its directory, before it waits for the others.
+        // A node holds its directory while it waits for the others. One that refuses to start holds it for a moment.
+        var tenthsHeld = 0
         for _ in 0..<Self.startSeconds * 10 {
-            guard KeptSettings.read(data).isEmpty else {
+            tenthsHeld = Files.isLocked(data + "/LOCK") && !KeptSettings.read(data).isEmpty ? tenthsHeld + 1 : 0
+            guard tenthsHeld < Self.steadySeconds * 10 else {
                 return print("The node runs. When all machines are set up, check: kintsugi status")
             }
             usleep(100_000)
         }
-        note(
-            "Warning: the service has not started within \(Self.startSeconds) s. See why with: journalctl --unit kintsugi"
-        )
+        throw CommandFailure(
+            code: 1,
+            message: """
+                The node has not started within \(Self.startSeconds) s. See why with `journalctl --unit kintsugi`, and then \
+                run this again.
+                """)
     }
 
     private static let startSeconds = 20
+    private static let steadySeconds = 2
 
     private static func start(_ unit: String, restarts: Bool) throws(CommandFailure) {
         fflush(nil)
         try Self.run("systemctl", "enable", "--now", "--no-block", unit)
-        if restarts { try Self.run("systemctl", "restart", "--no-block", unit) }
+        guard restarts else { return }
+        // This waits, so that the old process is not taken for the new one.
+        try Self.run("systemctl", "stop", unit)
+        try Self.run("systemctl", "start", "--no-block", unit)
     }
 
     private static func run(_ words: String...) throws(CommandFailure) {
