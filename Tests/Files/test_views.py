@@ -133,3 +133,9 @@ def test_not_modified_says_how_long_to_cache(page):
     with pytest.raises(ClientError, match="304") as answer:
         s3.get_object(**name, IfNoneMatch=s3.head_object(**name)["ETag"])
     assert answer.value.response["ResponseMetadata"]["HTTPHeaders"]["cache-control"] == "max-age=60"
+
+
+def test_an_ordinary_object_completes_no_upload(page):
+    s3, name = page
+    with pytest.raises(ClientError, match="NoSuchUpload"):
+        s3.complete_multipart_upload(**name, UploadId="0", MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": "x"}]})

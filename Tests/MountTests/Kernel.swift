@@ -23,7 +23,8 @@ final class LocalStore: MountStore, @unchecked Sendable {
     var failure: PosixError?
     /// The next write takes effect, and fails all the same.
     var losesAnswer = false
-    private var unanswered: FileDescription?
+    var keepsReplies = true
+    private var unanswered: [EntityTag: FileDescription] = [:]
     /// Runs once, before the next contents are stored.
     var beforeStore: (() -> Void)?
     /// Runs once, between the next answer and its arrival.
@@ -73,7 +74,11 @@ final class LocalStore: MountStore, @unchecked Sendable {
 
     func end(lease: UInt64?) {}
 
-    func resolve(_ tag: EntityTag) -> FileDescription? { self.unanswered.take() }
+    func resolve(_ tag: EntityTag) throws(PosixError) -> CommitOutcome {
+        if let failure { throw failure }
+        guard self.keepsReplies else { return .unknown }
+        return self.unanswered.removeValue(forKey: tag).map(CommitOutcome.applied) ?? .notApplied
+    }
 
     func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
@@ -124,7 +129,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
         }
         let reply = self.enter(command)
         if self.losesAnswer, let file = try? Space.file(in: reply) {
-            (self.losesAnswer, self.unanswered) = (false, file)
+            (self.losesAnswer, self.unanswered[file.tag]) = (false, file)
             throw PosixError(EIO)
         }
         guard self.random.below(100) < self.repeats else { return (reply, false) }

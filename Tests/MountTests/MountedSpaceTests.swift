@@ -64,6 +64,28 @@ struct MountedSpaceTests {
         #expect(self.store.object("foo") == nil && self.store.object("foo/bar") != nil)
     }
 
+    @Test(arguments: [3, Feature.mountFeed.version])
+    func aTwinsNameNeedsItsDirectory(version: UInt16) throws {
+        let store = LocalStore(version: version)
+        let kernel = Kernel(store)
+        for key in ["report", "new", "twin", "twin/below"] { store.put(key, key) }
+        #expect(throws: PosixError(EINVAL)) { try kernel.rename("new", to: "report\u{F02F}") }
+        #expect(throws: PosixError(EINVAL)) { _ = try kernel.create("other\u{F02F}") }
+        #expect(throws: PosixError(EINVAL)) { _ = try kernel.mkdir("twin\u{F02F}") }
+        #expect(try kernel.contents("report") == bytes("report"))
+    }
+
+    @Test func modesAreSharedWithRcloneAndS3fs() {
+        func read(_ text: String, kind: UInt32 = Attributes.file) -> Attributes {
+            Attributes(
+                bytes("x-amz-meta-mode:\(text)\n"), standard: Attributes(mode: kind, user: 0, group: 0, modified: 0))
+        }
+        for text in ["100750", "0100750", "33256"] { #expect(read(text).mode == 0o100750) }
+        for text in ["40755", "040755", "16877"] { #expect(read(text, kind: Attributes.directory).mode == 0o40755) }
+        #expect(read("41471").mode == 0o120777)
+        #expect(read("33256").lines(of: [.mode])[0].encoded == bytes("x-amz-meta-mode:0100750\n"))
+    }
+
     @Test("a directory stays when its last file goes, and goes only when it is empty")
     func directories() throws {
         let kernel = Kernel(self.store)

@@ -46,8 +46,9 @@ package struct Attributes: Hashable, Sendable {
             let value = String(decoding: line[(colon + 1)...], as: UTF8.self)
             switch String(decoding: line[..<colon], as: UTF8.self) {
             case "x-amz-meta-mode":
-                // rclone writes it in octal.
-                guard let mode = value.first == "0" ? UInt32(value, radix: 8) : UInt32(value) else { continue }
+                guard let mode = Self.mode(value, isDirectory: standard.mode & Self.kind == Self.directory) else {
+                    continue
+                }
                 let isOther = mode & Self.kind != 0 && standard.mode & Self.kind != Self.directory
                 self.mode = mode & 0o7777 | (isOther ? mode & Self.kind : standard.mode & Self.kind)
             case "x-amz-meta-uid": self.user = UInt32(value) ?? self.user
@@ -62,6 +63,13 @@ package struct Attributes: Hashable, Sendable {
 
     private static func lines(_ metadata: [UInt8]) -> [ArraySlice<UInt8>] {
         metadata.split(separator: UInt8(ascii: "\n"))
+    }
+
+    /// s3fs writes decimal. rclone writes octal without a leading zero, which gives more than any decimal mode of the kind.
+    private static func mode(_ text: String, isDirectory: Bool) -> UInt32? {
+        guard let decimal = UInt32(text) else { return nil }
+        let isOctal = text.first == "0" || decimal >= (isDirectory ? 40_000 : 100_000)
+        return isOctal ? UInt32(text, radix: 8) : decimal
     }
 
     /// Seconds, with or without a fraction.
@@ -80,7 +88,8 @@ package struct Attributes: Hashable, Sendable {
         }
         return Field.allCases.filter(fields.contains).map { field in
             switch field {
-            case .mode: MetadataLine(Self.prefix + "mode", "\(self.mode)")
+            // The one form that both rclone and s3fs read.
+            case .mode: MetadataLine(Self.prefix + "mode", "0" + String(self.mode, radix: 8))
             case .user: MetadataLine(Self.prefix + "uid", "\(self.user)")
             case .group: MetadataLine(Self.prefix + "gid", "\(self.group)")
             case .modified: MetadataLine(MetadataLine.modificationTime, text(self.modified))
@@ -116,6 +125,9 @@ package struct Attributes: Hashable, Sendable {
         let line = Self.lines(metadata).first { $0.starts(with: Self.pieces.utf8) }
         return line.flatMap { Int(String(decoding: $0.dropFirst(Self.pieces.utf8.count), as: UTF8.self)) } ?? 1
     }
+
+    /// Those that a write without privileges clears.
+    var setIDBits: UInt32 { self.mode & (self.mode & S_IXGRP == 0 ? S_ISUID : S_ISUID | S_ISGID) }
 
     func allowOpening(_ flags: Int32, by user: UInt32, in groups: [UInt32]) -> Bool {
         let reads = flags & O_ACCMODE != O_WRONLY

@@ -140,7 +140,7 @@ final class FeedFollower: MountStore {
         return (reply, outcome.isRepeated)
     }
 
-    func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription? {
+    func resolve(_ tag: EntityTag) throws(PosixError) -> CommitOutcome {
         defer { self.distrust() }
         return try self.store.resolve(tag)
     }

@@ -32,6 +32,12 @@ struct FileImage {
         var end: UInt64 { self.start + self.length }
     }
 
+    enum Change {
+        case append
+        case write
+        case truncation(to: UInt64)
+    }
+
     /// One after the other, without gaps.
     private(set) var pieces: [Piece] = []
     /// What has come since the last part was made.
@@ -58,6 +64,16 @@ struct FileImage {
     var hasObject: Bool { self.pieces.contains { $0.source == .object } }
     /// Whether the contents make sense without the object.
     var isSelfContained: Bool { !self.hasObject && self.appended == nil }
+
+    /// Whether one patch can hold the changes so far and this one. Appended bytes have no offset until they are
+    /// committed, so they cannot share a patch with changes that have one.
+    func canAdd(_ change: Change) -> Bool {
+        switch change {
+        case .append: !self.isChanged || self.appended != nil
+        case .write: self.appended == nil
+        case .truncation(let size): size <= self.appended ?? .max
+        }
+    }
 
     /// The first piece that ends after `offset`.
     private func index(at offset: UInt64) -> Int {
@@ -151,11 +167,11 @@ struct FileImage {
         self.put(Piece(source: .zeros, offset: 0, length: end - range.lowerBound, start: range.lowerBound))
     }
 
-    /// An open with O_TRUNC: it counts as a change also where nothing was there.
-    mutating func empty() {
-        self.pieces = []
-        self.written = []
-        self.truncatedTo = 0
+    /// Unlike `resize`, it also cuts off what other mounts have written beyond `size`.
+    mutating func truncate(to size: UInt64) {
+        self.resize(to: size)
+        if !self.pieces.contains(where: { $0.source == .memory }) { self.written = [] }
+        self.truncatedTo = min(size, self.truncatedTo ?? .max)
         self.isChanged = true
         self.appended = nil
     }
@@ -206,13 +222,6 @@ struct FileImage {
     /// The object's contents were copied to there, from `offset` on: it may go.
     mutating func objectBecame(_ part: Part) {
         for at in self.pieces.indices where self.pieces[at].source == .object { self.pieces[at].source = .part(part) }
-    }
-
-    /// The object now has the first `size` bytes of a file that was only appended to.
-    mutating func objectGrew(to size: UInt64) {
-        guard size > 0, size <= self.size else { return }
-        self.put(Piece(source: .object, offset: 0, length: size, start: 0))
-        self.appended = size
     }
 
     /// Somebody else has changed the object, and this file its own places in it: those are kept, the rest is the object's. What was

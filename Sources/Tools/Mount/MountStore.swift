@@ -11,6 +11,22 @@ package struct PosixError: Error, Hashable {
     var isUncertain: Bool { self.code == EIO || self.code == EINTR }
 }
 
+/// What became of a commit whose answer was lost.
+package enum CommitOutcome {
+    case applied(FileDescription)
+    case notApplied
+    case unknown
+
+    /// Without the session's reply, only the file's tag can tell.
+    init(of tag: EntityTag, base: EntityTag?, current: FileDescription?) {
+        if let current, current.tag == tag {
+            self = .applied(current)
+        } else {
+            self = current?.tag == base ? .notApplied : .unknown
+        }
+    }
+}
+
 /// The cluster, as a mount sees it.
 package protocol MountStore: Sendable {
     /// Returns once a node has answered; asks others where one does not.
@@ -21,9 +37,7 @@ package protocol MountStore: Sendable {
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool)
     /// Settles a conditional write for which `carryOut` threw: if it has not taken effect, it no longer can.
-    ///
-    /// - Returns: the file that it wrote; nil if it wrote none, or if that is not known.
-    func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription?
+    func resolve(_ tag: EntityTag) throws(PosixError) -> CommitOutcome
     /// The mount has ended, and with it this lease.
     func end(lease: UInt64?)
 }

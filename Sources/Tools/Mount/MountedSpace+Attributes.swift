@@ -8,8 +8,9 @@ import Replication
 extension MountedSpace {
     func getattr(_ node: Node, _ id: UInt64) throws(PosixError) -> fuse_attr_out {
         try node.lock.withLock { () throws(PosixError) in
-            // What is written here and nowhere else yet is known here alone.
-            let expiry = node.isDirty ? nil : try self.update(node, id)
+            // Every write makes the kernel ask again, so a dirty file is updated only where the feed makes that cheap.
+            let updates = !node.isDirty || self.feed.isFollowing && self.tree.isNamed(node)
+            let expiry = updates ? try self.update(node, id) : nil
             try self.recallPath(to: node, id)
             return self.answer(node, until: expiry)
         }
@@ -39,18 +40,24 @@ extension MountedSpace {
         try node.lock.withLock { () throws(PosixError) in
             func has(_ flag: Int32) -> Bool { change.valid & UInt32(flag) != 0 }
             if has(FATTR_SIZE) { try self.resize(node, id, to: change.size, isOpen: has(FATTR_FH)) }
-            let old = node.attributes
-            self.setAttributes(change, of: node)
-            // With what was written, if somebody has yet to close the file.
-            if node.image?.isChanged ?? false { return self.answer(node) }
-            defer { node.newFields = [] }
-            // The space's own directory has no place for them: they last as long as the mount.
-            guard node !== self.tree.root else { return self.answer(node) }
-            do throws(PosixError) { try self.commit(node) } catch {
-                node.attributes = old
-                throw error
-            }
+            try self.changeAttributes(change, of: node)
             return self.answer(node)
+        }
+    }
+
+    private func changeAttributes(_ change: fuse_setattr_in, of node: Node) throws(PosixError) {
+        try self.settleCommit(of: node)
+        let (old, oldFields) = (node.attributes, node.newFields)
+        self.setAttributes(change, of: node)
+        // Times wait for the data. Permissions that waited would undo a later change by another mount.
+        let isUrgent = self.hasLease && change.valid & UInt32(FATTR_MODE | FATTR_UID | FATTR_GID) != 0
+        if node.image?.isChanged == true, !isUrgent { return }
+        defer { node.newFields = node.image?.isChanged == true ? oldFields : [] }
+        // The space's own directory has no place for them: they last as long as the mount.
+        guard node !== self.tree.root else { return }
+        do throws(PosixError) { try self.commit(node) } catch {
+            node.attributes = old
+            throw error
         }
     }
 
@@ -80,14 +87,14 @@ extension MountedSpace {
         }
     }
 
-    /// The change is committed with the write that causes it.
-    func dropSetIDBits(of node: Node, _ id: UInt64) {
-        node.lock.withLock {
-            let mode = node.attributes.mode
-            let bits = mode & (mode & S_IXGRP == 0 ? S_ISUID : S_ISUID | S_ISGID)
-            guard bits != 0 else { return }
-            node.attributes.mode &= ~bits
-            node.newFields.insert(.mode)
+    func dropSetIDBits(of node: Node, _ id: UInt64) throws(PosixError) {
+        try node.lock.withLock { () throws(PosixError) in
+            guard node.attributes.setIDBits != 0 else { return }
+            try self.update(node, id)
+            var change = fuse_setattr_in()
+            change.valid = UInt32(FATTR_MODE)
+            change.mode = node.attributes.mode & ~node.attributes.setIDBits
+            try self.changeAttributes(change, of: node)
             self.notify(.attributes(node: id))
         }
     }
@@ -96,10 +103,11 @@ extension MountedSpace {
         guard !node.isDirectory else { throw PosixError(EISDIR) }
         guard size <= Self.maxSize else { throw PosixError(EFBIG) }
         if !isOpen { try self.confirmPath(to: node, id) }
-        if !isOpen || self.hasLease, !node.isDirty {
+        let wasDirty = node.isDirty
+        if !isOpen || self.hasLease, !wasDirty {
             try self.refresh(node, byName: !isOpen && !self.feed.isFollowing && self.tree.isNamed(node))
         }
-        try self.prepareChange(of: node)
+        try self.prepare(.truncation(to: size), of: node)
         if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
         defer {
             if node.openCount == 0 {
@@ -108,12 +116,25 @@ extension MountedSpace {
             }
         }
         self.noteForeignChange(of: node, sizes: (node.size, size), origin: id)
-        node.image?.resize(to: size)
+        let (oldImage, oldFields) = (node.image, node.newFields)
+        if self.hasLease, wasDirty || size != node.size {
+            node.image?.truncate(to: size)
+        } else {
+            node.image?.resize(to: size)
+        }
         node.newFields.insert(.modified)
         // A truncation by name is a version of its own.
         if !isOpen { node.lastTag = nil }
         defer { if !isOpen { node.lastTag = nil } }
-        if !isOpen || self.hasLease { try self.commit(node) }
+        guard !isOpen || self.hasLease else { return }
+        do throws(PosixError) { try self.commit(node) } catch {
+            // The next sync must not carry out a truncation that was refused.
+            if self.hasLease, node.isDirty, node.uncertainCommit == nil {
+                node.image = oldImage
+                node.newFields = oldFields
+            }
+            throw error
+        }
     }
 
     /// Gives the cluster new attributes of a file that is as it was; with the node's lock.

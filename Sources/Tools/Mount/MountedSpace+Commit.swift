@@ -23,6 +23,7 @@ extension MountedSpace {
     /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has all of
     /// it or nothing.
     func commit(_ node: Node) throws(PosixError) {
+        try self.settleCommit(of: node)
         if self.hasLease { return try self.commitPatch(node) }
         guard !node.isUnlinked else { return }
         guard node.image?.isChanged ?? false else {
@@ -31,7 +32,6 @@ extension MountedSpace {
         }
         // Another file has the name since: this one's contents have no place.
         guard self.tree.isNamed(node) else { throw PosixError(ESTALE) }
-        try self.resolveUncertainCommit(of: node)
         var condition = node.file.map { Condition.tag($0.tag) } ?? .absent
         for attempt in 0..<Self.mostAttempts {
             do throws(PosixError) {
@@ -45,16 +45,38 @@ extension MountedSpace {
         throw PosixError(EBUSY)
     }
 
-    /// A commit that ended with `EIO` is repeated by the next sync. Other patches can be applied twice, but an append cannot.
-    private func resolveUncertainCommit(of node: Node) throws(PosixError) {
-        guard let tag = node.uncertainCommit else { return }
-        var written = try self.space.store.resolve(tag)
-        // Without a session only the tag can tell.
-        if written == nil { written = try self.space.find(self.tree.key(of: node))?.file }
+    /// Finds out what became of a commit that ended with `EIO`; with the node's lock. Applied twice, it would undo
+    /// what others have written in between.
+    func settleCommit(of node: Node) throws(PosixError) {
+        guard let tag = node.uncertainCommit, !node.isUnlinked else { return }
+        var outcome = try self.space.store.resolve(tag)
+        if case .unknown = outcome {
+            outcome = CommitOutcome(of: tag, base: node.file?.tag, current: try self.currentFile(of: node))
+        }
         node.uncertainCommit = nil
-        guard let written, written.tag == tag, node.image?.appended != nil else { return }
-        node.image?.objectGrew(to: written.size)
-        self.changed(node, to: written)
+        switch outcome {
+        case .applied(let file):
+            self.noteForeignChange(of: node, sizes: (node.size, file.size))
+            self.finishCommit(of: node, as: file)
+        case .unknown where self.hasLease:
+            self.discard(node, PosixError(EIO))
+            throw PosixError(EIO)
+        case .notApplied, .unknown: break
+        }
+    }
+
+    private func currentFile(of node: Node) throws(PosixError) -> FileDescription? {
+        guard self.hasLease else { return try self.space.find(self.tree.key(of: node))?.file }
+        return try Space.file(in: self.space.ask(.inode(.status(self.address(of: node), byName: false))))
+    }
+
+    func finishCommit(of node: Node, as file: FileDescription) {
+        self.changed(node, to: file)
+        if node.hasTornPages { node.cachedVersion = 0 }
+        node.hasTornPages = false
+        self.forgetChanges(of: node)
+        node.attributes = self.attributes(of: file, isDirectory: node.isDirectory)
+        self.abortUploads(of: node)
     }
 
     /// One attempt. If it fails, the node's image is still the patch.
@@ -122,15 +144,9 @@ extension MountedSpace {
         let tag = self.nextTag(of: node, series: node.number)
         node.uncertainCommit = tag
         let file = try write(self.tree.key(of: node), tag, metadata)
-        node.uncertainCommit = nil
         // The kernel has what was written through it.
         node.cachedVersion = node.file?.number ?? 0
-        self.changed(node, to: file)
-        if node.hasTornPages { node.cachedVersion = 0 }
-        node.hasTornPages = false
-        node.image?.revert(to: file.size)
-        node.newFields = []
-        self.abortUploads(of: node)
+        self.finishCommit(of: node, as: file)
     }
 
     /// Stores all contents of the file again, as a few large parts.

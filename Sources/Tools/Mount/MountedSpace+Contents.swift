@@ -18,13 +18,14 @@ extension MountedSpace {
             defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
             let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             let reads = Int32(bitPattern: flags) & O_ACCMODE != O_WRONLY && !truncates
+            try self.settleCommit(of: node)
             try self.holdByPath(node, id, reads: reads)
-            if truncates { try self.prepareChange(of: node) }
+            if truncates { try self.prepare(.truncation(to: 0), of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
             if isWriter { node.lastTag = nil }
             if truncates {
                 self.noteForeignChange(of: node, sizes: (node.size, 0), origin: id)
-                node.image?.empty()
+                node.image?.truncate(to: 0)
             }
             let opened = self.opened(node, id, flags, isWriter: isWriter)
             // Committed later, it would erase what other mounts write in between. `close` and `fsync` report a failure.
@@ -306,7 +307,7 @@ extension MountedSpace {
     ) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
-            try self.prepareChange(of: node)
+            try self.prepare(place == nil ? .append : .write, of: node)
             let offset = place ?? node.size
             guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
             let old = node.size
@@ -314,7 +315,6 @@ extension MountedSpace {
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
             self.kernel.with { $0.noteWritten(offset..<offset + UInt64(bytes.count), of: node, through: id) }
             if offset % 4096 != 0 { node.hasTornPages = true }
-            try self.storeIfMuchIsWritten(of: node)
         }
     }
 
@@ -330,7 +330,7 @@ extension MountedSpace {
         guard length <= Self.maxSize, offset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
-            try self.prepareChange(of: node)
+            try self.prepare(.write, of: node)
             let old = node.size
             if mode & (punches | zeros) != 0 {
                 node.image?.erase(offset..<offset + length)
@@ -356,7 +356,7 @@ extension MountedSpace {
         guard offset < file.size else { return fuse_write_out() }
         let length = min(length, file.size - offset, 1 << 30)
         guard newOffset <= Self.maxSize - length else { throw PosixError(EFBIG) }
-        try self.prepareChange(of: node)
+        try self.prepare(.write, of: node)
         let old = node.size
         defer { self.noteForeignChange(of: node, sizes: (old, node.size), origin: id) }
         let piece = FileImage.Piece(source: .object, offset: offset, length: length, start: offset)
@@ -375,7 +375,6 @@ extension MountedSpace {
             let bytes =
                 if let here = self.bytes(of: piece, source) { here } else { try self.fetch(piece, file, of: source) }
             bytes.withUnsafeBytes { node.image?.write($0, at: newOffset) }
-            try self.storeIfMuchIsWritten(of: node)
         } else {
             let part = try self.nextPart(of: node, length: Int(piece.length))
             try self.space.store(self.source(of: piece, at: self.address(of: source), file), as: part)

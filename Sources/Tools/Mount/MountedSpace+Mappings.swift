@@ -15,7 +15,7 @@ extension MountedSpace {
                 self.report("changes to a mapping of \(self.path(of: node)) are lost: they could undo other writes")
                 throw PosixError(EIO)
             }
-            try self.prepareChange(of: node)
+            try self.prepare(.write, of: node)
             let old = node.size
             if seen == [range], self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
                 node.image?.write(bytes, at: offset)
@@ -23,7 +23,6 @@ extension MountedSpace {
                 try self.merge(seen, of: bytes, at: offset, into: node, id)
             }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
-            try self.storeIfMuchIsWritten(of: node)
         }
     }
 

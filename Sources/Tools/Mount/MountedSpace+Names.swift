@@ -78,6 +78,9 @@ extension MountedSpace {
         guard shownName.count <= Self.maxName, key.count <= FilesMachine.maxKeyLength else {
             throw PosixError(ENAMETOOLONG)
         }
+        guard ShownName.stored(shownName).isTwin else { return }
+        // Except for a file beside a directory, the key belongs to the name without the suffix.
+        guard key.last != Self.slash, try self.space.find(key + [Self.slash]) != nil else { throw PosixError(EINVAL) }
     }
 
     // MARK: Making

@@ -6,11 +6,6 @@ extension MountedSpace {
     /// With the node's lock.
     func commitPatch(_ node: Node) throws(PosixError) {
         guard node.isDirty else { return }
-        // Other patches can be applied twice, but an append cannot.
-        if let tag = node.uncertainCommit, try self.space.store.resolve(tag) != nil, node.image?.appended != nil {
-            node.image?.objectGrew(to: node.uncertainSize)
-        }
-        node.uncertainCommit = nil
         try self.settleTransfers(of: node)
         var patch = FilePatch(self.address(of: node))
         patch.changed = node.attributes.changed
@@ -19,7 +14,6 @@ extension MountedSpace {
             patch.tag = self.nextTag(of: node, series: node.file?.inode ?? node.number)
             node.newFields.insert(.modified)
             node.uncertainCommit = patch.tag
-            node.uncertainSize = image.size
         }
         patch.lines = node.attributes.lines(of: node.newFields)
         let reply: FilesReply
@@ -32,12 +26,7 @@ extension MountedSpace {
         }
         guard case .inode(.patched(let file, let previous, let crowded)) = reply else { throw PosixError(EIO) }
         if previous != node.file?.tag { self.noteForeignChange(of: node, sizes: (node.size, file.size)) }
-        self.changed(node, to: file)
-        if node.hasTornPages { node.cachedVersion = 0 }
-        node.hasTornPages = false
-        self.forgetChanges(of: node)
-        node.attributes = self.attributes(of: file, isDirectory: node.isDirectory)
-        self.abortUploads(of: node)
+        self.finishCommit(of: node, as: file)
         if let crowded { try? self.compact(window: crowded, of: node, file) }
     }
 
@@ -75,13 +64,20 @@ extension MountedSpace {
         self.learn(try Space.file(in: self.keeper.send(.patch(patch), data: bytes)), node)
     }
 
-    /// To be called before each change of the image; with the node's lock.
-    func prepareChange(of node: Node) throws(PosixError) {
+    /// Does all that can fail before a change of the image, so that a refused call leaves nothing in it; with the
+    /// node's lock.
+    func prepare(_ change: FileImage.Change, of node: Node) throws(PosixError) {
+        try self.settleCommit(of: node)
         if self.hasLease {
-            if node.image?.pieces.count ?? 0 > FilePatch.maxWrites / 2 { try self.commit(node) }
+            let isCrowded = node.image?.pieces.count ?? 0 > FilePatch.maxWrites / 2
+            if isCrowded || node.image?.canAdd(change) == false { try self.commit(node) }
             let lease = self.keeper.lease
             if lease.hasLostLocks { throw LeaseKeeper.ended }
             if lease.fence != MountLease.unfenced { node.fence = node.fence ?? lease.fence }
+        }
+        switch change {
+        case .append, .write: try self.storeIfMuchIsWritten(of: node)
+        case .truncation: break
         }
         node.attributes.modified = self.now()
         node.attributes.changed = node.attributes.modified

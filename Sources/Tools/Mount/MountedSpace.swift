@@ -277,7 +277,7 @@ package final class MountedSpace: Sendable {
             return .bytes(try self.read(node, id, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
             let reply = try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
-                if dropsPrivileges { self.dropSetIDBits(of: node, id) }
+                if dropsPrivileges { try self.dropSetIDBits(of: node, id) }
                 try self.write(node, id, appends ? nil : offset, expected: offset, bytes)
             }
             if try self.handles.file(handle).writesPages { return reply }
@@ -438,6 +438,10 @@ package final class MountedSpace: Sendable {
             }
         } else if !node.isDirty {
             node.attributes = new
+        } else if self.hasLease {
+            node.attributes.mode = new.mode
+            node.attributes.user = new.user
+            node.attributes.group = new.group
         }
         if let old = node.file, old.tag != file.tag, !node.isDirectory {
             if node.image?.isChanged == true {

@@ -35,10 +35,8 @@ final class Node: @unchecked Sendable {
     var image: FileImage?
     /// Of the last commit since the file was opened for writing. A bucket with versioning keeps one version of such a series.
     var lastTag: EntityTag?
-    /// The tag of a commit that failed, and may have taken effect.
+    /// The tag of a commit that failed, and may have taken effect. The image stays as it is until that is settled.
     var uncertainCommit: EntityTag?
-    /// The size of the image in that commit.
-    var uncertainSize: UInt64 = 0
     /// The lease under whose locks the uncommitted data was written.
     var fence: UInt64?
     /// How often written data was discarded. Descriptors from before that can neither write nor sync.

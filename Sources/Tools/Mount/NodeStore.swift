@@ -136,15 +136,18 @@ package final class NodeStore: MountStore {
         }
     }
 
-    package func resolve(_ tag: EntityTag) throws(PosixError) -> FileDescription? {
-        guard let ticket = self.state.withLock({ $0.unresolved.first { $0.tag == tag }?.ticket }) else { return nil }
+    package func resolve(_ tag: EntityTag) throws(PosixError) -> CommitOutcome {
+        guard let ticket = self.state.withLock({ $0.unresolved.first { $0.tag == tag }?.ticket }) else {
+            return .unknown
+        }
         // A change that does nothing, under the write's number: the reply is that of whichever was applied first.
         let reply = try self.send(.numbered(ticket, .send(.abortUpload(0, key: []))), []).reply
         self.state.withLock { state in
             state.unresolved.removeAll { $0.tag == tag }
             state.session?.end(ticket)
         }
-        return try? Space.file(in: reply)
+        if let file = try? Space.file(in: reply) { return .applied(file) }
+        return reply == .noSession ? .unknown : .notApplied
     }
 
     /// Opens a session if there is none. Nil if the cluster's agreed version has no sessions.

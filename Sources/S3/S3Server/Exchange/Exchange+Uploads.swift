@@ -6,7 +6,9 @@ import Replication
 /// Multipart uploads.
 extension Exchange {
     private func upload() throws(S3Error) -> UInt64 {
-        guard let upload = UInt64(self.request.value("uploadId") ?? "", radix: 16) else { throw S3Error(.noSuchUpload) }
+        guard let upload = UInt64(self.request.value("uploadId") ?? "", radix: 16), upload != 0 else {
+            throw S3Error(.noSuchUpload)
+        }
         return upload
     }
 
