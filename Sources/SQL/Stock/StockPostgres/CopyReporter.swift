@@ -121,7 +121,7 @@ final class CopyReporter {
         guard let gate = running.gate else { return }
         self.report.acknowledged = gate.acknowledged
         // Before version 9 the record would drop it.
-        if self.space.shared.quietly({ $0.view.knowsOperators }) { self.report.exposed = gate.exposed }
+        if self.space.shared.quietly({ $0.view.knowsFacts }) { self.report.exposed = gate.exposed }
         self.report.lags = gate.lags(behind: running.position).mapValues { lag in
             var rounded = lag
             rounded.flush -= lag.flush % Self.lagUnit

@@ -20,7 +20,6 @@ struct PageScrubber {
     let interval: Nanoseconds
 
     func run() {
-        self.space.node.startThread("pg-login") { [space] in DatabaseProbe(space: space).run() }
         var due = Instant.now + self.interval / 2
         while !self.space.isEnded {
             let request = self.space.shared.wait(atMost: .seconds(1)) {
