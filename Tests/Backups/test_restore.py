@@ -119,7 +119,7 @@ def test_a_restore_ends_when_its_space_is_dropped(kintsugi, shim, tmp_path, kind
     assert list(listed(kintsugi)) == ["default", "shop", "new"]
 
 
-@pytest.mark.parametrize("pause", ["b/c"])
+@pytest.mark.parametrize("pause", ["b/c", "SWAP"])
 def test_a_restore_spares_a_space_that_takes_its_name(kintsugi, shim, tmp_path, pause):
     backed_up(kintsugi, tmp_path, "cache")
     with restoring(kintsugi, shim, tmp_path, "--space", "shop", "--as", "new", PAUSE_AT_TEXT=pause) as restore:

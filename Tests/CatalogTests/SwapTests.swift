@@ -74,6 +74,17 @@ import Testing
         for name in ["default", "c", "a/2", ""] { self.expectRefusal(of: self.cache("c", replaces: name)) }
     }
 
+    @Test func aSpaceThatIsNewerThanTheStagedOneStaysFromVersion9On() throws {
+        self.upgrade()
+        for name in ["a", "b"] {
+            try self.ask(self.cache("new-\(name)", replaces: name))
+            try self.ask(self.cache(name))
+        }
+        try self.ask(.swap(staged: ["new-a"]))
+        _ = self.apply(.raise(to: 9))
+        self.expectRefusal(of: .swap(staged: ["new-b"]))
+    }
+
     @Test func aProtectedSpaceIsNeitherDroppedNorReplaced() throws {
         self.upgrade()
         try self.ask(self.cache("a"))

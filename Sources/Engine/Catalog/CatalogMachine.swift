@@ -285,7 +285,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             space = try spaces.drop(name)
             for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
         } else if opcode == .swap, let staged = reader.list({ $0.text() }) {
-            space = try spaces.swap(staged)
+            space = try spaces.swap(staged, version: self.version)
             for old in self.spaces.spaces where spaces[old.group.id] == nil { self.records[old.group.id] = nil }
         } else if opcode == .protect, let name = reader.text(),
             let isOn = reader.take(UInt8.self)

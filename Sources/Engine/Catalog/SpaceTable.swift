@@ -330,7 +330,7 @@ package struct SpaceTable: Equatable, Sendable {
 
     /// Drops the spaces that the staged ones were built for, and gives those their names and numbers. Caches that
     /// exchange numbers have to be swapped together. Repeating a swap changes nothing.
-    mutating func swap(_ stagedNames: [String]) throws(CatalogRefusal) -> Space {
+    mutating func swap(_ stagedNames: [String], version: UInt16) throws(CatalogRefusal) -> Space {
         var successors: [Space] = []
         for name in stagedNames {
             guard let space = self.spaces.first(where: { $0.succession?.stagedName == name }) else {
@@ -343,7 +343,13 @@ package struct SpaceTable: Equatable, Sendable {
         }
         var table = self
         let staged = successors.filter(\.isStaged)
-        for space in staged where self[space.lastingName] != nil { _ = try table.drop(space.lastingName) }
+        for space in staged {
+            guard let live = self[space.lastingName] else { continue }
+            if version >= Feature.histories.version, live.group.id > space.group.id {
+                throw CatalogRefusal("somebody else has created '\(live.name)' during the restore")
+            }
+            _ = try table.drop(live.name)
+        }
         for space in staged {
             try table.rename(space, number: space.succession?.number ?? self[space.lastingName]?.number)
         }

@@ -55,6 +55,7 @@ package enum Feature: Sendable {
     /// A script is charged for the work that it did, and the oldest scripts of `EVAL` give way to new ones.
     case meteredScripts
     /// Each founding and each recovery begins a history of its own in a backup target.
+    /// A restore spares the spaces and objects that were created while it ran.
     case histories
     /// A mount's request names the bucket that it was meant for, and its edits drop checksums that they outdate.
     case boundMounts
