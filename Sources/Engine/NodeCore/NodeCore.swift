@@ -233,7 +233,7 @@ package final class NodeCore: CorePart {
         self.followLeadership(of: group)
         if self.desk.service.isWatching(group) { self.desk.measure(at: group) }
         self.sendOrQueue(group)
-        if group.queue.isEmpty || !self.disks.hasSmallSet(group) { self.proposeQueued(group) }
+        self.proposeQueued(group)
         self.askForReads(group)
         if group.crashGuard?.needsReadIndex == true { self.containment?.askForReadIndex(of: group) }
         group.replica.flush(now: self.now, into: &group.effects)
