@@ -76,6 +76,21 @@ import Testing
         #expect(said == 2)
     }
 
+    @Test func endingManyPatternsCostsAboutAsMuchAsBeginningThem() throws {
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let socket = try server.connect()
+        let patterns = (0..<10_000).map { Array("device:\($0):*".utf8) }
+        func duration(of verb: String) throws -> Duration {
+            let request = encode([Array(verb.utf8)] + patterns)
+            return try ContinuousClock().measure { _ = try socket.replies(to: request, count: patterns.count) }
+        }
+        let (beginning, ending) = (try duration(of: "PSUBSCRIBE"), try duration(of: "PUNSUBSCRIBE"))
+        let limit = beginning * 8 + Duration.seconds(1)
+        #expect(ending < limit)
+        #expect(try socket.ask("PUBSUB", "NUMPAT") == ":0\r\n")
+    }
+
     @Test func aClosedConnectionListensNoMore() throws {
         let server = try TestServer()
         defer { try? server.stop() }

@@ -1,3 +1,5 @@
+import Cache
+import Replication
 import Testing
 
 @testable import RedisServer
@@ -8,6 +10,29 @@ import Testing
 
     private func isWaiting(_ count: Int, at server: TestServer) throws {
         while try server.inspect({ server, _ in server.waitingCount }) != count {}
+    }
+
+    @Test(arguments: [
+        "R('select', 1) R('set', 'k', 1)", "R('move', 'k', 1)", "R('copy', 'k', 'k', 'db', 1)", "R('swapdb', 0, 1)",
+    ])
+    func scriptsHideNoKeysInOtherDatabases(script: String) {
+        var index: LogIndex = 0
+        func runs(_ script: String, on machine: any StateMachine, as feature: Feature = .meteredScripts) -> Bool {
+            index += 1
+            var call = Call(index: index, time: WallTime(nanoseconds: index), random: index)
+            (call.version, call.budget) = (feature.version, .max)
+            let words = ["local R = redis.call R('set', 'k', 0) " + script, "0"].map { Array($0.utf8) }
+            _ = CommandCoding.encode(.eval, words).withUnsafeBytes { machine.apply($0, &call) }
+            return call.reply.first != UInt8(ascii: "-")
+        }
+        let key = HashKey(low: 1, high: 2)
+        let additional = RedisService.machine(of: nil, hashKey: key)
+        #expect(runs(script, on: RedisService.machine(of: .default, hashKey: key)))
+        #expect(!runs(script, on: additional))
+        #expect(runs("R('select', 0)", on: additional))
+        #expect(runs(script, on: additional, as: .redis74))
+        #expect(runs("R('select', 1) R('del', 'k')", on: additional))
+        #expect(!runs("R('select', 1)", on: additional))
     }
 
     @Test(arguments: [false, true])

@@ -56,6 +56,23 @@ import Testing
         for waiter in waiters { #expect(try waiter.replies(to: [], count: 1) == [error]) }
     }
 
+    @Test func aClientThatLeftBeforeItBeganToWaitGetsNoJob() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let (worker, pusher) = (try server.connect(), try server.connect())
+        try server.inspect { _, backend in backend.isHeld = true }
+        _ = worker.push(Array("CLIENT REPLY SKIP\r\nSET beat 1\r\nBLPOP jobs 0\r\n".utf8))
+        while try !pusher.ask("INFO", "clients").contains("blocked_clients:1") {}
+        try server.inspect { server, backend in
+            for connection in server.connections.values where connection.isBlocked { connection.intake.end() }
+            while backend.carryOutFirst() {}
+            backend.isHeld = false
+        }
+        #expect(try pusher.ask("RPUSH", "jobs", "0") == ":1\r\n")
+        #expect(try worker.replies(to: [], count: 1).isEmpty)
+        #expect(try pusher.ask("LLEN", "jobs") == ":1\r\n")
+    }
+
     /// Each job goes to one client, the longest waiting first; none goes to one that has gone.
     @Test func jobsGoToWhoIsThere() throws {
         let server = try TestServer(isDeferred: true)

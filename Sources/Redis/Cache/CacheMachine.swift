@@ -20,6 +20,8 @@ package final class CacheMachine {
     /// Those that it serves as a part of a sharded cache.
     let slots: Range<Int>?
     var databases = Databases()
+    /// Clients can select only its first database. Set before the first command.
+    package var hasOneDatabase = false
     /// What the command under way is on, and where its shards begin.
     var database = 0
     var firstShard = 0
@@ -76,7 +78,7 @@ package final class CacheMachine {
     var awaitedElsewhere: [DatabaseKey: Int] = [:]
     var tracking = TrackedChanges()
     /// Those that clients of any node listen to: made from the state.
-    var patterns: [[UInt8]] = []
+    var patterns: Set<[UInt8]> = []
     /// Which changes of keys are published, and those of the command under way. See `KeyspaceEvents`.
     var events = KeyspaceEvents()
     var changes: [KeyChange] = []

@@ -39,7 +39,9 @@ package struct RedisService: Service {
 
     /// An empty cache, or a shard with these slots. Its form is a part of the digests that replicas compare.
     package static func machine(of group: GroupID?, slots: Range<Int>? = nil, hashKey: HashKey) -> any StateMachine {
-        CacheMachine.replica(
+        let cache = CacheMachine.replica(
             shardCount: group == .default ? 4096 : 256, hashKey: hashKey, slots: slots, statistics: nil)
+        cache.hasOneDatabase = group != .default
+        return cache
     }
 }

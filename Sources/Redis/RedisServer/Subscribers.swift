@@ -31,7 +31,7 @@ struct Subscribers {
 
     /// In the order in which they came.
     private(set) var listeners: [Subscription: [ConnectionID]] = [:]
-    private(set) var patterns: [Subscription] = []
+    private(set) var patterns: Set<Subscription> = []
     /// How many clients the others are to know of: those that have asked, too.
     var wanted: [Subscription: Int] = [:]
     /// What the others have not been told.
@@ -40,7 +40,7 @@ struct Subscribers {
     var saying: Deque<(subscriptions: [Subscription], connection: ConnectionID, change: SubscriptionChange?)> = []
 
     mutating func add(_ id: ConnectionID, to subscription: Subscription) {
-        if subscription.kind == .pattern, self.listeners[subscription] == nil { self.patterns.append(subscription) }
+        if subscription.kind == .pattern { self.patterns.insert(subscription) }
         self.listeners[subscription, default: []].append(id)
     }
 
@@ -49,7 +49,7 @@ struct Subscribers {
         self.listeners[subscription]!.remove(at: at)
         guard self.listeners[subscription]!.isEmpty else { return }
         self.listeners[subscription] = nil
-        if subscription.kind == .pattern { self.patterns.removeAll { $0 == subscription } }
+        self.patterns.remove(subscription)
     }
 
     mutating func want(_ subscription: Subscription, _ change: Int) {
@@ -62,7 +62,7 @@ struct Subscribers {
     var nextToSay: [Subscription] {
         var bytes = 0
         return Array(
-            self.unsaid.sorted().prefix(10_000).prefix { subscription in
+            self.unsaid.prefix(10_000).sorted().prefix { subscription in
                 bytes += subscription.name.count
                 return bytes <= Self.maxNameBytes
             })

@@ -227,6 +227,12 @@ extension RedisServer {
             self.endWaiting(connection)
             self.deliver(end, to: connection)
             return true
+        case _ where connection.intake.isEnded:
+            // It left while an earlier request was under way, and must not be handed a job.
+            self.endWaiting(connection)
+            connection.flush()
+            connection.close()
+            return true
         case .waits: return true
         case .asks(let waiting):
             self.ask(waiting)

@@ -90,11 +90,16 @@ extension CacheMachine {
             }
             return nil
         }
-        guard (0..<Int64(Databases.count)).contains(number) else {
+        guard (0..<Int64(Databases.count)).contains(number), self.has(database: Int(number)) else {
             reply.error(Text.noSuchDatabase)
             return nil
         }
         return Int(number)
+    }
+
+    /// Before version 9, scripts could store keys in any database of any cache. Those keys stay within their reach.
+    private func has(database: Int) -> Bool {
+        database == 0 || !self.hasOneDatabase || self.isBeforeVersion9 || self.keyCount(ofDatabase: database).all > 0
     }
 
     /// MOVE: nothing happens where the key is absent here, or present there.

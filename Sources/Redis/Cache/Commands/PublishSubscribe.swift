@@ -145,7 +145,7 @@ extension CacheMachine {
             }
             guard kind == .pattern, (old == nil) != counts.isEmpty else { return }
             let pattern = Array(name.dropFirst())
-            if counts.isEmpty { self.patterns.removeAll { $0 == pattern } } else { self.patterns.append(pattern) }
+            if counts.isEmpty { self.patterns.remove(pattern) } else { self.patterns.insert(pattern) }
         }
     }
 
@@ -191,9 +191,8 @@ extension CacheMachine {
     /// After a restore: patterns are looked through with every message.
     func gatherPatterns() {
         guard self.databases.keys[Databases.subscriptions] > 0 else { return }
-        self.patterns = self.allListeners().filter { $0.name[0] == ChannelKind.pattern.rawValue }.map {
-            Array($0.name.dropFirst())
-        }
+        let patterns = self.allListeners().filter { $0.name[0] == ChannelKind.pattern.rawValue }
+        self.patterns = Set(patterns.map { Array($0.name.dropFirst()) })
     }
 
     // MARK: PUBSUB
