@@ -21,6 +21,8 @@ final class LocalStore: MountStore, @unchecked Sendable {
     var repeats = 0
     /// What the next requests come to, in the place of an answer.
     var failure: PosixError?
+    /// Requests that bring contents get `ENOSPC`.
+    var isFull = false
     /// The next write takes effect, and fails all the same.
     var losesAnswer = false
     var keepsReplies = true
@@ -88,6 +90,7 @@ final class LocalStore: MountStore, @unchecked Sendable {
         self.lock.lock()
         defer { self.lock.unlock() }
         if let failure { throw failure }
+        if self.isFull, !contents.isEmpty { throw PosixError(ENOSPC) }
         // By way of its bytes, as a node gets it.
         let bytes = request.encoded
         guard MountRequest.length(bytes) == bytes.count - MountRequest.prefixBytes,

@@ -2,6 +2,7 @@ import CFuse
 import Files
 import Glibc
 import Replication
+import Synchronization
 import Testing
 
 @testable import Mount
@@ -91,6 +92,66 @@ struct PatchTests {
         let stored = try Kernel(self.store).stat("f")
         #expect(accepted < 6 && stored.mode == 0o100640)
         #expect(Int(stored.size) == 1 + accepted * record.count)
+    }
+
+    @Test(arguments: [false, true], [EIO, ENOSPC])
+    func aTruncationThatFailedIsNotSentAgain(byOpen: Bool, code: Int32) throws {
+        try self.a.append([3])
+        self.store.beforeStore = { [store] in store.failure = PosixError(code) }
+        #expect(throws: PosixError(code)) {
+            if byOpen {
+                _ = try self.a.kernel.open(self.a.node, O_WRONLY | O_TRUNC)
+            } else {
+                try self.a.truncate(to: 0)
+            }
+        }
+        self.store.failure = nil
+        try self.b.append([2])
+        try self.b.sync()
+        try self.a.sync()
+        #expect(try self.contents() == [1, 2, 3])
+    }
+
+    @Test func aTruncationThatFailedMayProveToBeApplied() throws {
+        try self.a.append([2])
+        self.store.losesAnswer = true
+        self.store.afterAnswer = { [store] in store.failure = PosixError(EIO) }
+        #expect(throws: PosixError(EIO)) { try self.a.truncate(to: 0) }
+        self.store.failure = nil
+        try self.a.append([3])
+        try self.a.sync()
+        #expect(try self.contents() == [3])
+    }
+
+    @Test func aFileThatFilledTheBucketCanBeTruncated() throws {
+        self.store.isFull = true
+        for _ in 0..<5 { try self.a.append([UInt8](repeating: 2, count: MountedSpace.partBytes / 4)) }
+        try self.a.truncate(to: 0)
+        #expect(try self.contents().isEmpty)
+    }
+
+    @Test func aSynchronousAppendIsCommittedAtOnceOrNever() throws {
+        self.a.kernel.files.appendsDirectly.store(true, ordering: .relaxed)
+        let file = try OpenFile("f", in: self.a.kernel, flags: O_WRONLY | O_APPEND)
+        func append(_ byte: UInt8) throws {
+            try file.kernel.write(file.node, file.handle, 1, [byte], flags: O_APPEND | O_DSYNC)
+        }
+        self.store.isFull = true
+        #expect(throws: PosixError(ENOSPC)) { try append(2) }
+        self.store.isFull = false
+        try append(3)
+        #expect(try self.contents() == [1, 3])
+    }
+
+    @Test func aCallThatChangedNothingLeavesNoFence() throws {
+        try self.a.lock(F_WRLCK)
+        let within = fuse_fallocate_in(fh: self.a.handle, offset: 0, length: 1, mode: 0, padding: 0)
+        _ = try self.a.kernel.call(FUSE_FALLOCATE, self.a.node, [UInt8](value: within))
+        try self.a.lock(F_UNLCK)
+        self.store.pass(seconds: 40)
+        try self.a.append([2])
+        try self.a.sync()
+        #expect(try self.contents() == [1, 2])
     }
 
     @Test func permissionsDoNotWaitForData() throws {

@@ -544,3 +544,22 @@ def test_a_refused_write_is_not_read_back(cluster):
             assert (root / "phantom").read_text() == "old"
             with contextlib.suppress(OSError):
                 lock.close()
+
+
+@pytest.mark.parametrize("call", ["write", "append", "copy", "allocate"])
+def test_a_synchronous_descriptor_needs_no_fsync(mounts, call):
+    one, other = mounts
+    (one / "source").write_bytes(bytes(5))
+    with (
+        open(one / "source") as source,
+        open(
+            one / "f", "a" if call == "append" else "w", opener=lambda p, flags: os.open(p, flags | os.O_SYNC)
+        ) as file,
+    ):
+        if call == "copy":
+            os.copy_file_range(source.fileno(), file.fileno(), 5)
+        elif call == "allocate":
+            os.posix_fallocate(file.fileno(), 0, 5)
+        else:
+            os.write(file.fileno(), bytes(5))
+        assert (other / "f").read_bytes() == bytes(5)

@@ -62,6 +62,7 @@ struct FileImage {
 
     var size: UInt64 { self.pieces.last?.end ?? 0 }
     var hasObject: Bool { self.pieces.contains { $0.source == .object } }
+    var hasParts: Bool { self.pieces.contains { if case .part = $0.source { true } else { false } } }
     /// Whether the contents make sense without the object.
     var isSelfContained: Bool { !self.hasObject && self.appended == nil }
 

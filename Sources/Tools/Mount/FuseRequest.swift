@@ -28,9 +28,9 @@ package struct FuseRequest {
         case create(name: [UInt8], mode: UInt32, flags: UInt32)
         case read(handle: UInt64, offset: UInt64, size: Int)
         /// The bytes are the request's own, and go with it.
-        /// - Parameter appends: at the end, wherever that is: the kernel goes by where it was.
+        /// - Parameter flags: as for `open`. With `O_APPEND`, the offset is only where the kernel last saw the end.
         /// - Parameter dropsPrivileges: the kernel leaves the set-ID bits of a direct write to the file system.
-        case write(handle: UInt64, offset: UInt64, appends: Bool, dropsPrivileges: Bool, UnsafeRawBufferPointer)
+        case write(handle: UInt64, offset: UInt64, flags: Int32, dropsPrivileges: Bool, UnsafeRawBufferPointer)
         /// Whole pages of a mapping.
         case writeBack(handle: UInt64, offset: UInt64, UnsafeRawBufferPointer)
         case statfs
@@ -42,7 +42,7 @@ package struct FuseRequest {
         case releasedir(handle: UInt64)
         case fsyncdir
         case fallocate(handle: UInt64, offset: UInt64, length: UInt64, mode: UInt32)
-        case copy(offset: UInt64, to: UInt64, newOffset: UInt64, length: UInt64)
+        case copy(offset: UInt64, to: UInt64, handle: UInt64, newOffset: UInt64, length: UInt64)
         case initialise(fuse_init_in)
         case destroy
         /// The kernel would have a request given up. That ends a wait for a lock; for others see `Caller`.
@@ -121,10 +121,10 @@ package struct FuseRequest {
             if write.write_flags & UInt32(FUSE_WRITE_CACHE) != 0 {
                 return .writeBack(handle: write.fh, offset: write.offset, bytes)
             }
-            let appends = Int32(bitPattern: write.flags) & O_APPEND != 0
+            let flags = Int32(bitPattern: write.flags)
             let dropsPrivileges = write.write_flags & Self.writeDropsPrivileges != 0
             return .write(
-                handle: write.fh, offset: write.offset, appends: appends, dropsPrivileges: dropsPrivileges, bytes)
+                handle: write.fh, offset: write.offset, flags: flags, dropsPrivileges: dropsPrivileges, bytes)
         case FUSE_STATFS: return .statfs
         case FUSE_FLUSH: return fields.take(fuse_flush_in.self).map { .flush(handle: $0.fh, owner: $0.lock_owner) }
         case FUSE_FSYNC: return fields.take(fuse_fsync_in.self).map { .fsync(handle: $0.fh) }
@@ -143,7 +143,7 @@ package struct FuseRequest {
             }
         case FUSE_COPY_FILE_RANGE:
             return fields.take(fuse_copy_file_range_in.self).map {
-                .copy(offset: $0.off_in, to: $0.nodeid_out, newOffset: $0.off_out, length: $0.len)
+                .copy(offset: $0.off_in, to: $0.nodeid_out, handle: $0.fh_out, newOffset: $0.off_out, length: $0.len)
             }
         case FUSE_INIT: return fields.take(fuse_init_in.self, orLess: 16).map { .initialise($0) }
         case FUSE_DESTROY: return .destroy

@@ -10,11 +10,15 @@ final class FileHandle: Sendable {
     let losses: Int
     let isWriter: Bool
     let writesPages: Bool
+    let isDirect: Bool
+    let isSynchronous: Bool
 
-    init(losses: Int, isWriter: Bool, writesPages: Bool) {
+    init(losses: Int, isWriter: Bool, writesPages: Bool, isDirect: Bool, isSynchronous: Bool) {
         self.losses = losses
         self.isWriter = isWriter
         self.writesPages = writesPages
+        self.isDirect = isDirect
+        self.isSynchronous = isSynchronous
     }
 }
 

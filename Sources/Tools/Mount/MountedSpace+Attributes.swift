@@ -109,14 +109,9 @@ extension MountedSpace {
         }
         try self.prepare(.truncation(to: size), of: node)
         if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
-        defer {
-            if node.openCount == 0 {
-                self.discard(node, PosixError(EIO))
-                node.image = nil
-            }
-        }
+        defer { self.dropImageUnlessOpen(of: node) }
         self.noteForeignChange(of: node, sizes: (node.size, size), origin: id)
-        let (oldImage, oldFields) = (node.image, node.newFields)
+        let draft = node.draft
         if self.hasLease, wasDirty || size != node.size {
             node.image?.truncate(to: size)
         } else {
@@ -126,15 +121,7 @@ extension MountedSpace {
         // A truncation by name is a version of its own.
         if !isOpen { node.lastTag = nil }
         defer { if !isOpen { node.lastTag = nil } }
-        guard !isOpen || self.hasLease else { return }
-        do throws(PosixError) { try self.commit(node) } catch {
-            // The next sync must not carry out a truncation that was refused.
-            if self.hasLease, node.isDirty, node.uncertainCommit == nil {
-                node.image = oldImage
-                node.newFields = oldFields
-            }
-            throw error
-        }
+        if !isOpen || self.hasLease { try self.commit(node, orReturnTo: draft) }
     }
 
     /// Gives the cluster new attributes of a file that is as it was; with the node's lock.

@@ -45,6 +45,21 @@ extension MountedSpace {
         throw PosixError(EBUSY)
     }
 
+    /// For a call that reports the outcome itself; with the node's lock. Sent again by a later sync, a truncation
+    /// that had failed would erase what others have written in between.
+    func commit(_ node: Node, orReturnTo draft: Node.Draft) throws(PosixError) {
+        let base = node.file?.tag
+        do throws(PosixError) { try self.commit(node) } catch {
+            guard self.hasLease else { throw error }
+            try? self.settleCommit(of: node)
+            let wasApplied = node.file?.tag != base
+            if wasApplied { return }
+            // What was discarded must not come back.
+            if node.isDirty { node.draft = draft }
+            throw error
+        }
+    }
+
     /// Finds out what became of a commit that ended with `EIO`; with the node's lock. Applied twice, it would undo
     /// what others have written in between.
     func settleCommit(of node: Node) throws(PosixError) {

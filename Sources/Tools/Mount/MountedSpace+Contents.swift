@@ -22,16 +22,26 @@ extension MountedSpace {
             try self.holdByPath(node, id, reads: reads)
             if truncates { try self.prepare(.truncation(to: 0), of: node) }
             if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
+            defer { self.dropImageUnlessOpen(of: node) }
             if isWriter { node.lastTag = nil }
-            if truncates {
-                self.noteForeignChange(of: node, sizes: (node.size, 0), origin: id)
-                node.image?.truncate(to: 0)
-            }
-            let opened = self.opened(node, id, flags, isWriter: isWriter)
-            // Committed later, it would erase what other mounts write in between. `close` and `fsync` report a failure.
-            if truncates, self.hasLease { try? self.commit(node) }
-            return opened
+            if truncates { try self.empty(node, id) }
+            return self.opened(node, id, flags, isWriter: isWriter)
         }
+    }
+
+    private func empty(_ node: Node, _ id: UInt64) throws(PosixError) {
+        let draft = node.draft
+        self.noteForeignChange(of: node, sizes: (node.size, 0), origin: id)
+        node.image?.truncate(to: 0)
+        guard self.hasLease else { return }
+        try self.commit(node, orReturnTo: draft)
+        node.lastTag = node.file?.tag
+    }
+
+    func dropImageUnlessOpen(of node: Node) {
+        guard node.openCount == 0 else { return }
+        self.discard(node, PosixError(EIO))
+        node.image = nil
     }
 
     /// Refreshes the node, and has the cluster keep the file; with the node's lock.
@@ -83,8 +93,11 @@ extension MountedSpace {
             inodes[id]?.openCount += 1
             if writesPages { inodes[id]?.pageWriters += 1 }
         }
+        let handle = FileHandle(
+            losses: node.losses, isWriter: isWriter, writesPages: writesPages, isDirect: isDirect,
+            isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0)
         return fuse_open_out(
-            fh: self.handles.add(FileHandle(losses: node.losses, isWriter: isWriter, writesPages: writesPages)),
+            fh: self.handles.add(handle),
             flags: (isKept ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0))
     }
 
@@ -160,6 +173,10 @@ extension MountedSpace {
     func sync(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: owners) }
         try self.checkNothingLost(of: node, since: handle)
+    }
+
+    func syncIfSynchronous(_ node: Node, _ handle: UInt64) throws(PosixError) {
+        if (try? self.handles.file(handle))?.isSynchronous == true { try self.sync(node, handle, unlocking: []) }
     }
 
     func checkNothingLost(of node: Node, since handle: UInt64) throws(PosixError) {
@@ -303,7 +320,7 @@ extension MountedSpace {
     ///   - place: nil: the end.
     ///   - expected: where the kernel has it.
     func write(
-        _ node: Node, _ id: UInt64, _ place: UInt64?, expected: UInt64, _ bytes: UnsafeRawBufferPointer
+        _ node: Node, _ id: UInt64, _ place: UInt64?, expected: UInt64, syncs: Bool, _ bytes: UnsafeRawBufferPointer
     ) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }
@@ -311,10 +328,12 @@ extension MountedSpace {
             let offset = place ?? node.size
             guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
             let old = node.size
+            let draft: Node.Draft? = syncs ? node.draft : nil
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
             self.kernel.with { $0.noteWritten(offset..<offset + UInt64(bytes.count), of: node, through: id) }
             if offset % 4096 != 0 { node.hasTornPages = true }
+            if let draft { try self.commit(node, orReturnTo: draft) }
         }
     }
 

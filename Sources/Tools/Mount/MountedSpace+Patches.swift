@@ -6,7 +6,8 @@ extension MountedSpace {
     /// With the node's lock.
     func commitPatch(_ node: Node) throws(PosixError) {
         guard node.isDirty else { return }
-        try self.settleTransfers(of: node)
+        // A full bucket would refuse the parts that a truncation has just cut off.
+        if node.image?.hasParts == true { try self.settleTransfers(of: node) }
         var patch = FilePatch(self.address(of: node))
         patch.changed = node.attributes.changed
         if let image = node.image, image.isChanged {
@@ -16,9 +17,10 @@ extension MountedSpace {
             node.uncertainCommit = patch.tag
         }
         patch.lines = node.attributes.lines(of: node.newFields)
+        let fence = patch.tag == nil ? nil : node.fence
         let reply: FilesReply
         do throws(PosixError) {
-            reply = try self.keeper.send(.patch(patch), under: node.fence, data: node.image?.written ?? [])
+            reply = try self.keeper.send(.patch(patch), under: fence, data: node.image?.written ?? [])
         } catch {
             if !error.isUncertain { node.uncertainCommit = nil }
             if error == LeaseKeeper.ended || error.code == ESTALE && patch.tag != nil { self.discard(node, error) }
@@ -73,6 +75,7 @@ extension MountedSpace {
             if isCrowded || node.image?.canAdd(change) == false { try self.commit(node) }
             let lease = self.keeper.lease
             if lease.hasLostLocks { throw LeaseKeeper.ended }
+            if !node.isDirty { node.fence = nil }
             if lease.fence != MountLease.unfenced { node.fence = node.fence ?? lease.fence }
         }
         switch change {

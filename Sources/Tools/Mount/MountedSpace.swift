@@ -275,10 +275,12 @@ package final class MountedSpace: Sendable {
                 then: self.announcing(size: entry.attr.size, of: entry.nodeid, in: reply))
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, id, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
-        case .write(let handle, let offset, let appends, let dropsPrivileges, let bytes):
+        case .write(let handle, let offset, let flags, let dropsPrivileges, let bytes):
+            // The kernel adds an `fsync` only to writes that pass through its cache.
+            let syncs = try self.handles.file(handle).isDirect && flags & O_DSYNC != 0
             let reply = try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 if dropsPrivileges { try self.dropSetIDBits(of: node, id) }
-                try self.write(node, id, appends ? nil : offset, expected: offset, bytes)
+                try self.write(node, id, flags & O_APPEND != 0 ? nil : offset, expected: offset, syncs: syncs, bytes)
             }
             if try self.handles.file(handle).writesPages { return reply }
             return self.announcing(size: offset &+ UInt64(bytes.count), of: id, in: reply)
@@ -304,11 +306,14 @@ package final class MountedSpace: Sendable {
             self.handles.remove(handle)
             return .done
         case .fsyncdir: return .done
-        case .fallocate(_, let offset, let length, let mode):
+        case .fallocate(let handle, let offset, let length, let mode):
             try self.allocate(node, id, offset, length, mode)
+            try self.syncIfSynchronous(node, handle)
             return .done
-        case .copy(let offset, let target, let newOffset, let length):
-            return .value(try self.copy(node, offset, to: try self.node(target), target, newOffset, length))
+        case .copy(let offset, let target, let handle, let newOffset, let length):
+            let copied = try self.copy(node, offset, to: try self.node(target), target, newOffset, length)
+            try self.syncIfSynchronous(try self.node(target), handle)
+            return .value(copied)
         case .forget, .batchForget, .interrupt, .initialise, .destroy, .malformed, .other, .rename:
             throw PosixError(ENOSYS)
         }

@@ -35,7 +35,7 @@ final class Node: @unchecked Sendable {
     var image: FileImage?
     /// Of the last commit since the file was opened for writing. A bucket with versioning keeps one version of such a series.
     var lastTag: EntityTag?
-    /// The tag of a commit that failed, and may have taken effect. The image stays as it is until that is settled.
+    /// The tag of a commit that failed, and may have taken effect. Nothing is added to the image until that is settled.
     var uncertainCommit: EntityTag?
     /// The lease under whose locks the uncommitted data was written.
     var fence: UInt64?
@@ -80,7 +80,14 @@ final class Node: @unchecked Sendable {
         self.attributes = attributes
     }
 
-    var isDirty: Bool { self.image?.isChanged == true || !self.newFields.isEmpty }
+    typealias Draft = (image: FileImage?, newFields: Set<Attributes.Field>)
+
+    var draft: Draft {
+        get { (self.image, self.newFields) }
+        set { (self.image, self.newFields) = newValue }
+    }
+
+    var isDirty: Bool { self.image?.isChanged == true || !self.newFields.isEmpty || self.uncertainCommit != nil }
     var size: UInt64 { self.isDirectory ? 0 : self.image?.size ?? self.file?.size ?? 0 }
 
     func forgetLocks(of owners: [FileLock.Owner]) {
