@@ -1,6 +1,7 @@
 """Each user has a role of its own."""
 
 import copy
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
@@ -123,6 +124,45 @@ def test_a_former_writer_cannot_change_what_its_own_role_created(cluster, shop, 
         with pytest.raises(errors.InsufficientPrivilege):
             shop.run(statement, **login)
     shop.run("drop table own")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("change", ["grant batch --space shop --can read", "passwd batch"])
+def test_a_running_statement_ends_with_its_login(cluster, shop, user, change):
+    running = "select pid from pg_stat_activity where usename = 'batch' and wait_event = 'PgSleep'"
+    primary = shop.roles()[0]
+    with shop.connect(**user("batch", "write")) as job, shop.connect(**user("bo", "write")) as bystander:
+        job.execute("set client_connection_check_interval = 0")
+        job.pgconn.send_query(b"select pg_sleep(30)")
+        eventually("the statement", lambda: shop.run_directly(primary, running))
+        cluster.ask("user", "grant", "bo", "--space", "shop", "--can", "admin")
+        cluster.ask("user", *change.split())
+        job.close()
+        eventually("its end", lambda: not shop.run_directly(primary, running), 10)
+        bystander.execute("select")
+
+
+@pytest.mark.long
+def test_logins_do_not_queue_behind_a_role_whose_table_is_locked(cluster, shop, user):
+    login = user("holder", "write")
+    shop.run("set role none; create table held (); grant select on held to public", **login)
+
+    def is_admitted(_=None):
+        try:
+            return shop.run("select true", **login) == [True]
+        except psycopg.OperationalError as error:
+            assert "lock" in str(error)
+            return False
+
+    with shop.connect() as report, ThreadPoolExecutor(6) as pool:
+        report.execute("begin; table held")
+        cluster.ask("user", "grant", "holder", "--space", "shop", "--can", "read")
+        start = time.monotonic()
+        assert not any(pool.map(is_admitted, range(6)))
+        shop.run("select 1")
+        assert time.monotonic() - start < 10
+    eventually("the login", is_admitted)
+    shop.run("drop table held")
 
 
 def test_migrations_create_roles_once_that_is_allowed(cluster, shop, user):

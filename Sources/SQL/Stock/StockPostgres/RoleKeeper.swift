@@ -22,16 +22,26 @@ final class RoleKeeper: Sendable {
         /// Of the accounts that all roles follow.
         var generation: UInt64?
         var knowsOperators = false
-        /// After a failure.
-        var retryAt = Instant(nanoseconds: 0)
+        /// After a failure. Newer accounts do not wait for it.
+        var retry: (at: Instant, generation: UInt64)?
+    }
+
+    /// A change for which a client's transaction has not released a lock in time.
+    private struct Blockage {
+        var change: RoleState.Change
+        var until: Instant
     }
 
     private static let retryInterval = Nanoseconds.seconds(5)
     private static let patienceForAccounts = Nanoseconds.seconds(3)
     private static let patienceForReplay = Nanoseconds.seconds(1)
+    private static let blocked = Failure("a transaction's lock delays the change of a user's role", code: "55P03")
 
     private let session = SharedSession()
     private let progress = Locked(Progress())
+    private let blockages = Locked([Blockage]())
+    /// No session of this node's server has begun under later accounts.
+    private let enforced = Locked(AccountTable())
     /// The last generation for which a request has waited.
     private let awaitedGeneration = Atomic(UInt64.max)
 
@@ -45,9 +55,9 @@ final class RoleKeeper: Sendable {
         }
         self.progress.quietly { if $0.knowsOperators != shared.view.knowsOperators { $0.generation = nil } }
         let known = self.progress(in: shared.record.term)
-        let isBehind =
-            known.mark != SetupMark(shared.record) || known.generation != space.node.authenticator.table.generation
-        guard isBehind, .now >= known.retryAt else { return }
+        let generation = space.node.authenticator.table.generation
+        guard known.mark != SetupMark(shared.record) || known.generation != generation else { return }
+        if let retry = known.retry, retry.generation == generation, Instant.now < retry.at { return }
         do {
             try self.session.use(at: space) { sql in
                 let setup = Result { try self.setUp(space, sql) }
@@ -57,7 +67,7 @@ final class RoleKeeper: Sendable {
         } catch {
             guard space.gate(of: shared.record.term) != nil else { return }
             space.logger.warning("cannot set up PostgreSQL's roles yet: \(error)")
-            self.progress.quietly { $0.retryAt = .now + Self.retryInterval }
+            self.progress.quietly { $0.retry = (Instant.now + Self.retryInterval, generation) }
         }
     }
 
@@ -119,10 +129,26 @@ final class RoleKeeper: Sendable {
         self.progress.quietly { if $0.term == record.term { $0.mark = mark } }
     }
 
+    /// Ends the backends of users who have lost all their logins: a procedure would go on committing without its connection.
+    private func enforceAccounts(_ space: PostgresSpace, _ sql: AdminSession) throws -> AccountTable {
+        let (old, table) = (self.enforced.value, space.node.authenticator.table)
+        guard table.generation > old.generation else { return table }
+        let roles: [String] = table.rolesLoggedOut(since: old, in: space.name).map { literal($0) }
+        if !roles.isEmpty {
+            try sql.run(
+                """
+                SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+                WHERE backend_type = 'client backend' AND usename IN (\(roles.joined(separator: ", ")))
+                """)
+        }
+        self.enforced.quietly { $0 = table }
+        return table
+    }
+
     /// One role that cannot be changed does not hold up the others.
     private func followAccounts(_ space: PostgresSpace, _ sql: AdminSession) throws {
         let term = space.record.term
-        let table = space.node.authenticator.table
+        let table = try self.enforceAccounts(space, sql)
         guard space.node.authenticator.isCurrent, self.progress(in: term).generation != table.generation else { return }
         let names = table.accounts.map(\.name).filter { table.right(of: $0, in: space.name) != nil }
         let followed: (UInt64?, Bool) = (table.generation, space.shared.quietly { $0.view.knowsOperators })
@@ -130,7 +156,7 @@ final class RoleKeeper: Sendable {
         var refusal: Failure?
         for role in RoleState.all(named: names, in: try sql.rows(of: RoleState.query(for: names, andLogins: true))) {
             let change = table.change(of: role, in: space.name, on: server)
-            do { try Self.apply(change, to: role, space, sql) } catch let failure as Failure where failure.code != nil {
+            do { try self.apply(change, to: role, space, sql) } catch let failure as Failure where failure.code != nil {
                 refusal = failure
             }
         }
@@ -145,18 +171,27 @@ final class RoleKeeper: Sendable {
             hasOperators: row.last == "t" && space.shared.quietly { $0.view.knowsOperators })
     }
 
-    private static func apply(
-        _ change: RoleState.Change, to role: RoleState, _ space: PostgresSpace, _ sql: AdminSession
-    )
+    /// All logins wait meanwhile. So a blocked change rests until the next retry, and the others then hardly wait for locks.
+    private func apply(_ change: RoleState.Change, to role: RoleState, _ space: PostgresSpace, _ sql: AdminSession)
         throws
     {
-        if change.reassigns {
-            space.logger.notice(
-                "a role gets or loses the right to write: its objects go to \(Role.owner)",
-                metadata: ["role": "\(role.name)"])
-            try Self.runInDatabase("REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
+        let now = Instant.now
+        let blockages: [Blockage] = self.blockages.value.filter { now < $0.until }
+        guard !blockages.contains(where: { $0.change == change }) else { throw Self.blocked }
+        let limit = blockages.isEmpty ? "" : "SET LOCAL lock_timeout = '50ms'; "
+        do {
+            if change.reassigns {
+                space.logger.notice(
+                    "a role gets or loses the right to write: its objects go to \(Role.owner)",
+                    metadata: ["role": "\(role.name)"])
+                try Self.runInDatabase("\(limit)REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
+            }
+            if !change.statements.isEmpty { try sql.run(limit + change.statements.joined(separator: ";")) }
+        } catch let failure as Failure where failure.code == Self.blocked.code {
+            let blockage = Blockage(change: change, until: Instant.now + Self.retryInterval)
+            self.blockages.quietly { $0 = blockages + [blockage] }
+            throw Self.blocked
         }
-        if !change.statements.isEmpty { try sql.run(change.statements.joined(separator: ";")) }
     }
 
     private static func runInDatabase(_ script: String, of space: PostgresSpace) throws {
@@ -191,7 +226,7 @@ final class RoleKeeper: Sendable {
         let mayWait = within(Self.patienceForReplay)
         while true {
             let settings = try self.session.use(at: space) {
-                try Self.logIn(user.name, space, $0, mayChange: !isStandby)
+                try self.logIn(user.name, space, $0, mayChange: !isStandby)
             }
             if let settings { return given.merging(Self.parameters(for: user.name, settings, given)) { $1 } }
             guard mayWait() else { throw Failure("the standby has an outdated role for the user") }
@@ -210,17 +245,17 @@ final class RoleKeeper: Sendable {
     }
 
     /// Nil if the role needs a change that may not be made.
-    private static func logIn(_ name: String, _ space: PostgresSpace, _ sql: AdminSession, mayChange: Bool) throws
+    private func logIn(_ name: String, _ space: PostgresSpace, _ sql: AdminSession, mayChange: Bool) throws
         -> SharedSettings?
     {
         let rows = try sql.rows(of: RoleState.query(for: [name], andLogins: false))
-        let table = space.node.authenticator.table
+        let table = try self.enforceAccounts(space, sql)
         guard let right = table.right(of: name, in: space.name),
             let role = RoleState.all(named: [name], in: rows).first, !role.isSuperuser
         else { throw Failure("the user has no right here, or its role is a superuser", code: "28000") }
         let change = table.change(of: role, in: space.name, on: try Self.server(of: space, sql))
         guard mayChange || change.statements.isEmpty else { return nil }
-        try Self.apply(change, to: role, space, sql)
+        try self.apply(change, to: role, space, sql)
         return try Self.settings(of: name, right, sql)
     }
 
@@ -235,6 +270,11 @@ final class RoleKeeper: Sendable {
 }
 
 extension AccountTable {
+    fileprivate func rolesLoggedOut(since old: AccountTable, in space: String) -> [String] {
+        let users: [Account] = old.accounts.filter { $0.has(.connect, in: space) && !Role.isReserved($0.name) }
+        return users.filter { user in user.credentials.allSatisfy { self.renewed(Login(user, $0)) == nil } }.map(\.name)
+    }
+
     fileprivate func change(of role: RoleState, in space: String, on server: RoleState.Server) -> RoleState.Change {
         let right = self.right(of: role.name, in: space)
         return role.change(

@@ -78,7 +78,9 @@ final class RunningPostgres {
         case .tick:
             for space in self.spaces.values { self.refresh(space) }
             self.stopIfRelieved()
-        case .stateReplaced, .accountsChanged: break
+        // Wakes each `Upkeep`.
+        case .accountsChanged: for space in self.spaces.values { space.shared.change { _ in } }
+        case .stateReplaced: break
         }
     }
 

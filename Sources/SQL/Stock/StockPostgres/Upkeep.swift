@@ -1,3 +1,5 @@
+import Accounts
+import Authentication
 import Locking
 import PostgresFailover
 import Replication
@@ -8,8 +10,11 @@ struct Upkeep {
 
     let space: PostgresSpace
 
+    private var accountsGeneration: UInt64 { self.space.node.authenticator.table.generation }
+
     func run() {
         while case let shared = self.space.shared.value, !shared.isEnded {
+            let generation = self.accountsGeneration
             self.space.roles.catchUp(self.space)
             let survey = try? self.tendSlots(shared)
             self.space.shared.quietly {
@@ -18,9 +23,10 @@ struct Upkeep {
                 $0.slots = survey ?? SlotKeeper.Survey()
             }
             let mark = SetupMark(shared.record)
-            self.space.shared.wait(atMost: Self.interval) {
-                let isNew = $0.record.epoch != shared.record.epoch || $0.probed?.run != shared.probed?.run
-                return $0.isEnded || isNew || SetupMark($0.record) != mark ? true : nil
+            self.space.shared.wait(atMost: Self.interval) { latest -> Bool? in
+                guard self.accountsGeneration == generation else { return true }
+                let isNew = latest.record.epoch != shared.record.epoch || latest.probed?.run != shared.probed?.run
+                return latest.isEnded || isNew || SetupMark(latest.record) != mark ? true : nil
             }
         }
     }
