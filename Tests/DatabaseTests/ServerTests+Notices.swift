@@ -24,4 +24,18 @@ extension ServerTests {
             #expect(try listener.query("select 1").notices == [])
         }
     }
+
+    @Test(arguments: [
+        "begin; unlisten *; listen b; rollback", "begin; savepoint s; unlisten a; listen b; rollback to s; commit",
+        "unlisten a; listen b; select 1 / 0",
+    ])
+    func aRollbackRestoresTheChannels(_ text: String) async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("listen a")
+            _ = try client.query(text)
+            let heard = try client.query("notify b; notify a, '\u{e9}'; notify a, 'e\u{301}'").notices
+            #expect(heard == [["a", "\u{e9}"], ["a", "e\u{301}"]])
+        }
+    }
 }

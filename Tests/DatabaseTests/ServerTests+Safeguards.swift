@@ -60,6 +60,9 @@ extension ServerTests {
             _ = try client.query("create table c(k int references p on delete cascade, v int)")
             _ = try client.query("insert into p values (1), (2); insert into c values (2, 99)")
             for text in [
+                "create table t(a int, b int, check (a / b <= 1)); alter table t alter a type numeric",
+                "create table t(a int); create unique index on t((a / 2)); alter table t alter a type float8",
+                "create table t(d date check (d > '2020-01-01')); alter table t alter d type timestamp",
                 "with d as (delete from p where k = 2) update c set k = 1",
                 "with d as (delete from p) delete from c returning *",
                 "alter table p alter k type bigint using k + 1000",
@@ -74,6 +77,35 @@ extension ServerTests {
             #expect(try client.query("explain delete from p returning k").errors == [])
             #expect(try client.query("select count(*) from p").rows == [["2"]])
             #expect(try client.query("update p set up = 1; delete from p returning k").tags.last == "DELETE 2")
+        }
+    }
+
+    @Test func dumpsFindTheExpressionsOfGeneratedColumns() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(a int, n numeric, g int generated always as (a * 2) stored)")
+            _ = try client.query("alter table t add h numeric generated always as (n * 3) stored")
+            _ = try client.query("alter table t rename a to b")
+            let found = try client.query("select trim(adbin) from pg_attrdef order by adnum").rows
+            #expect(found == [["(b * 2)"], ["(n * 3)"]])
+        }
+    }
+
+    @Test func whatIsWrittenForSQLiteKeepsItsMeaning() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            _ = try client.query("create table t(k integer primary key autoincrement, r real)")
+            _ = try client.query("insert into t(r) values (123456789.5); update t set r = r + 1")
+            #expect(try client.query("select r from t").rows == [["123456790.5"]])
+            #expect(try client.query("/* a comment */ commit transaction t").errors == ["42601"])
+        }
+    }
+
+    @Test func aLocalSettingHoldsForTheRestOfItsQuery() async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            #expect(try client.query("set local lock_timeout = '3s'; show lock_timeout").rows == [["3s"]])
+            #expect(try client.query("show lock_timeout").rows == [["0"]])
         }
     }
 }

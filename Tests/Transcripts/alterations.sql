@@ -256,3 +256,63 @@ alter table t alter v0 type int using t.v0::int+r, alter r type numeric using r/
 -->
 select * from t;
 --> 3,8; 4,10
+drop schema if exists w cascade;
+-->
+create schema w;
+-->
+set search_path = w, public;
+-->
+create extension if not exists citext;
+-->
+create table t(a text unique, b varchar(5), c text);
+-->
+insert into t values ('B', 'a  ', ''), ('C', '', ''), ('D', '', ''), ('a', '', 'a ');
+-->
+alter table t alter a type citext, alter b type char(5);
+-->
+select a from t where a = 'A';
+--> a
+insert into t values ('a');
+--> error 23505
+update t set b = c where a = 'a';
+-->
+select count(*) from t where b = 'a';
+--> 2
+alter table t alter c type text[];
+--> error 42804
+alter table t add d int default 1 unique deferrable initially deferred;
+--> error 23505
+alter table t add d varchar(2) default 'abc';
+--> error 22001
+alter table t add d numeric default 1.7::int check (d >= 0);
+-->
+alter table t alter d type numeric(8, 1);
+-->
+select max(d) from t;
+--> 2.0
+create table u(a text, b int, check (a <> '"b"'));
+-->
+alter table u drop b;
+-->
+insert into u values ('"b"');
+--> error 23514
+create sequence s;
+-->
+alter sequence s start 100 restart;
+-->
+select nextval('s');
+--> 100
+prepare present(timestamptz) as select $1 = now();
+-->
+execute present(now());
+--> t
+begin isolation level serializable read only;
+-->
+reset all;
+-->
+show transaction_isolation;
+--> serializable
+delete from w.t;
+--> error 25006
+rollback;
+-->

@@ -56,8 +56,16 @@ static inline ProtobufCMessage *pg_node_content(const ProtobufCMessage *message)
 
 /// A statement's tree as PostgreSQL's SQL. To be freed with `pg_query_free_deparse_result`.
 static inline PgQueryDeparseResult pg_deparse(PgQuery__Node *node) {
+  // An expression becomes the query `SELECT WHERE expression`.
+  PgQuery__SelectStmt select = PG_QUERY__SELECT_STMT__INIT;
+  select.op = PG_QUERY__SET_OPERATION__SETOP_NONE;
+  select.limit_option = PG_QUERY__LIMIT_OPTION__LIMIT_OPTION_DEFAULT;
+  select.where_clause = node;
+  PgQuery__Node query = PG_QUERY__NODE__INIT;
+  query.node_case = PG_QUERY__NODE__NODE_SELECT_STMT;
+  query.select_stmt = &select;
   PgQuery__RawStmt statement = PG_QUERY__RAW_STMT__INIT;
-  statement.stmt = node;
+  statement.stmt = node->node_case == PG_QUERY__NODE__NODE_SELECT_STMT ? node : &query;
   PgQuery__RawStmt *statements[1] = {&statement};
   PgQuery__ParseResult tree = PG_QUERY__PARSE_RESULT__INIT;
   tree.n_stmts = 1;

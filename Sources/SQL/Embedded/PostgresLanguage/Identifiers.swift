@@ -13,6 +13,14 @@ func unquoted(_ sql: String) -> String {
     SQLPiece.all(in: sql).map { content(ofQuoted: $0.text).map(identifier) ?? $0.text }.joined()
 }
 
+func quotedNames(in sql: String) -> [String] { SQLPiece.all(in: sql).compactMap { content(ofQuoted: $0.text) } }
+
+/// The first two words of a statement in SQLite's SQL, in upper case. Comments do not count.
+package func leadingWords(of sql: String) -> [String] {
+    let code = SQLPiece.all(in: sql).map { $0.kind == .code ? $0.text : " " }.joined()
+    return code.split { $0.isWhitespace }.prefix(2).map { $0.uppercased() }
+}
+
 let reservedWords: Set<String> = [
     "all", "analyse", "analyze", "and", "any", "array", "as", "asc", "asymmetric", "both", "case", "cast", "check",
     "collate", "column", "constraint", "create", "current_date", "current_role", "current_time", "current_timestamp",

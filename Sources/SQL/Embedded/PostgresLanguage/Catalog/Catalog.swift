@@ -111,8 +111,8 @@ enum Catalog {
             oid oid pg_name_oid(t.name || '.' || c.name)
             adrelid oid pg_name_oid(t.name)
             adnum int2 c.cid + 1
-            adbin text \(defaultText)
-            """, "FROM \(columns) AND \(hasDefault)"),
+            adbin text iif(c.hidden > 1, pg_generation(t.sql, c.name), \(defaultText))
+            """, "FROM \(columns) AND (\(hasDefault) OR c.hidden > 1)"),
         "pg_index": Relation(
             """
             indexrelid oid pg_name_oid(name)
@@ -288,7 +288,8 @@ enum Catalog {
             FROM \(columns) AND \(isSerial) \
             UNION ALL SELECT 2618, pg_name_oid('rule ' || name), pg_name_oid(name), 0, 'i' \
             FROM main.sqlite_schema WHERE type = 'view' \
-            UNION ALL SELECT 2618, pg_name_oid('rule ' || v.name), pg_name_oid(t.name), 0, 'n' \
+            UNION ALL SELECT iif(v.name LIKE '$%..', 1259, 2618), \
+            pg_name_oid(iif(v.name LIKE '$%..', substr(v.name, 2, length(v.name) - 3), 'rule ' || v.name)), pg_name_oid(t.name), 0, 'n' \
             FROM main.sqlite_schema v, main.sqlite_schema t WHERE v.type = 'view' AND t.type IN ('table', 'view') \
             AND t.name <> v.name AND instr(v.sql, '"' || t.name || '"'))
             """),

@@ -238,7 +238,8 @@ extension TableDefinition {
             case .check:
                 guard !constraint.isTypeCheck else { return }
                 let text = QualifiedName.spread(constraint.tokens.joined(separator: " "))
-                let used = self.columns.map(\.name).filter { text.containsExactly(quoted($0)) }
+                let mentioned = quotedNames(in: text)
+                let used = self.columns.map(\.name).filter { mentioned.contains($0) }
                 let only = column ?? (used.count == 1 ? used[0] : nil)
                 item = Listed(
                     name: ([table] + (only.map { [$0] } ?? []) + ["check"]).joined(separator: "_"), kind: .check,

@@ -28,7 +28,24 @@ enum ViewSource {
     }
 }
 
+extension TableDefinition {
+    /// The expression of a generated column, which keeps its source as a view does. Without that, its translation.
+    package func generation(of column: String) -> String? {
+        let clauses = self.columns.first { $0.name == column }?.constraints ?? []
+        let tokens = clauses.filter { $0.kind == .other }.flatMap(\.tokens)
+        guard let stored = tokens.first(where: { $0.startsExactly(with: "(") }).map(Self.inner) else { return nil }
+        let asView = stored.replacingExactly("*/", with: "*/ AS ", maxReplacements: 1)
+        if let source = ViewSource.taken(from: asView).source { return "(\(source))" }
+        let pieces = SQLPiece.all(in: QualifiedName.spread(stored)).filter { $0.kind != .comment }
+        return unquoted(pieces.map(\.text).joined())
+    }
+}
+
 extension Translator {
+    func source(ofExpression node: Node) -> String? {
+        self.source(of: node)?.splitExactly(at: "WHERE ", maxSplits: 1).last
+    }
+
     /// The text of a query, with the schema of each table. Nil where PostgreSQL's own way back to text fails.
     func source(of query: Node) -> String? {
         final class Names {

@@ -61,6 +61,27 @@ extension Translator {
             )
         }
 
+        /// For a deferrable constraint, whose index takes any rows.
+        mutating func refuseDuplicates(of keys: [Expression]) {
+            let list = keys.map { Translator.sorting($0) }.joined(separator: ", ")
+            self.refuse(
+                "23505", "could not create unique index: some key is duplicated",
+                where: "(\(list)) IN (SELECT \(list) FROM \(quoted(self.table)) GROUP BY \(list) HAVING count(*) > 1)")
+        }
+
+        /// The expressions that decide which rows the table takes: those of checks, and of unique indexes.
+        func conditions(of table: Schema.Table) -> [String] {
+            let clauses = self.definition.columns.flatMap(\.constraints) + self.definition.constraints
+            var result = clauses.filter { $0.kind == .check && !$0.isTypeCheck }.map(\.sql)
+            for index in table.indexes.values where index.definition.hasPrefix("CREATE UNIQUE ") {
+                let tokens = TableDefinition.tokens(index.definition).drop { !$0.startsExactly(with: "(") }
+                let keys = TableDefinition.tokens(TableDefinition.inner(tokens.first ?? ""))
+                result += keys.filter { $0.startsExactly(with: "(") }
+                result.append(tokens.dropFirst().joined(separator: " "))
+            }
+            return result
+        }
+
         /// Ends the statement where a row refers to none.
         mutating func checkKeys(named name: String, of child: String? = nil, to parent: String? = nil) {
             let child = child ?? self.table
@@ -377,8 +398,12 @@ extension Translator {
         alteration.after += try self.uniqueIndexes(column, of: alteration.table)
         let key = try Self.constraints(of: column).first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
         if key != nil { try alteration.addKey() }
+        let isDeferrable = try Self.constraints(of: column).contains {
+            $0.deferrable != 0 && $0.contype != PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN
+        }
         // Last, when the rows have their values.
         defer {
+            if isDeferrable { alteration.refuseDuplicates(of: [Expression(quoted(name), type)]) }
             if let key, key.deferrable == 0 {
                 alteration.after.append(self.index(for: key, [name], of: alteration.table))
             }
@@ -437,6 +462,11 @@ extension Translator {
                 "0A000",
                 "cannot alter type of a column used by \(isComputedFrom ? "a generated column" : "a view or rule")")
         }
+        guard alteration.conditions(of: table).allSatisfy({ Self.keepsMeaning($0, with: old, as: type) }) else {
+            throw LanguageError(
+                "0A000", "cannot alter type of column \"\(name)\", as a check or unique index depends on its type",
+                hint: "Drop the check or index first, and create it again afterwards.")
+        }
         let keyChecks = TableDefinition.clauses(Self.check(quoted(name), type, isOwnKey: true) ?? "")
         var (isOwnKey, hasDefault) = (false, false)
         try alteration.change(name) { column in
@@ -463,12 +493,7 @@ extension Translator {
             alteration.hasUsing = true
         }
         if isOwnKey { for check in keyChecks { alteration.validate(check, of: name) } }
-        let isWider =
-            old.type.kind == type.kind && type.length == nil && old.type.isLong == type.isLong
-            || old.type.isText && type.isText && old.type.order == type.order && type.enumeration == nil
-                && (type.length ?? .max) >= (old.type.length ?? .max)
-            || old.type.isInteger && type.isInteger && type.size >= old.type.size
-        guard !isWider || change.raw_default != nil, !isOwnKey else { return }
+        guard !Self.keepsValues(from: old.type, to: type) || change.raw_default != nil, !isOwnKey else { return }
         alteration.dropEqualityIndexes(on: name, of: table)
         if old.keyPlace > 0
             || table.indexes.values.contains(where: {
@@ -495,8 +520,30 @@ extension Translator {
         }
         // As for a new row: a text that is too long is refused, not cut.
         let isText = type.isText && !type.isArray && type.enumeration == nil
-        let new = isText && value.type?.isText ?? true ? value : self.cast(value, to: isText ? .text : type)
+        var new = isText && value.type?.isText ?? true ? value : self.cast(value, to: isText ? .text : type)
+        if isText, type.kind == .bpchar { new = self.unpadded(new) }
         alteration.values.append((name, type.isLong ? Self.exact(new) : new.sql))
+    }
+
+    /// Whether all stored values are valid for the new type as they are, and in the same order.
+    private static func keepsValues(from old: PostgresType, to type: PostgresType) -> Bool {
+        guard old.isArray == type.isArray, old.order == type.order else { return false }
+        if type.enumeration != nil { return old == type }
+        if old.isText, type.isText {
+            return (type.length ?? .max) >= (old.length ?? .max) && (type.kind != .bpchar || old.kind == .bpchar)
+        }
+        return old.kind == type.kind && type.length == nil || old.isInteger && type.isInteger && type.size >= old.size
+    }
+
+    /// A stored condition is not translated again. Its arithmetic and its dates have the form of the column's old type.
+    private static func keepsMeaning(_ condition: String, with column: Schema.Column, as type: PostgresType) -> Bool {
+        let (old, name) = (column.type, quoted(column.name))
+        let uses = condition.replacingExactly("\(name) ISNULL", with: "").replacingExactly("\(name) NOTNULL", with: "")
+        guard quotedNames(in: uses).contains(column.name) else { return true }
+        if old.isMoment, type.isMoment { return (old.kind == .date) == (type.kind == .date) }
+        guard old.isNumber, type.isNumber, !(old.isInteger && type.isInteger) else { return true }
+        if old.kind == type.kind, old.scale == type.scale, old.isLong == type.isLong { return true }
+        return !["+", " - ", "*", "/", "%", "pg_"].contains { SQLPiece.code(of: uses, contains: $0) }
     }
 
     /// A column's default in the form of its new type. A constant stays one.
@@ -536,14 +583,8 @@ extension Translator {
             guard !columns.isEmpty else { throw LanguageError.unsupported("a constraint that takes over an index") }
             alteration.after.append(self.index(for: constraint, columns, of: alteration.table))
             if constraint.deferrable != 0 {
-                // Its index takes any rows.
-                let keys = columns.map {
-                    Self.sorting(Expression(quoted($0), alteration.types[$0] ?? table.column($0)?.type))
-                }
-                let (list, name) = (keys.joined(separator: ", "), quoted(alteration.table))
-                alteration.refuse(
-                    "23505", "could not create unique index: some key is duplicated",
-                    where: "(\(list)) IN (SELECT \(list) FROM \(name) GROUP BY \(list) HAVING count(*) > 1)")
+                let keys = columns.map { Expression(quoted($0), alteration.types[$0] ?? table.column($0)?.type) }
+                alteration.refuseDuplicates(of: keys)
             }
             guard constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY else { return }
             try alteration.addKey()

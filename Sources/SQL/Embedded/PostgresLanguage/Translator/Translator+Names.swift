@@ -34,7 +34,7 @@ package enum QualifiedName {
         SQLPiece.all(in: StoredCheck.removed(from: sql)).map { piece in
             if piece.kind == .code {
                 return piece.text.replacingExactly(" COLLATE \(DecimalOrder.name)", with: "")
-                    .replacingExactly(" COLLATE NOCASE", with: "")
+                    .replacingExactly(" COLLATE NOCASE", with: "").replacingExactly(" AS REAL)", with: " AS float8)")
             }
             guard let (schema, name) = content(ofQuoted: piece.text).map(self.parts), schema != "public", !name.isEmpty
             else { return piece.text }

@@ -195,7 +195,10 @@ extension Translator {
             default: continue
             }
         }
-        if !changes.isEmpty { result.sql.append("UPDATE \(quoted(name)) SET \(changes.joined(separator: ", "))") }
+        // RESTART goes by the new start and limits.
+        if !changes.isEmpty {
+            result.sql.insert("UPDATE \(quoted(name)) SET \(changes.joined(separator: ", "))", at: 0)
+        }
         return result
     }
 
@@ -235,7 +238,7 @@ extension Translator {
                 && table.value.columns.contains { $0.keyPlace == 1 && NumberSequence.name(table.key, $0.name) == name }
         }
         guard let table else { return nil }
-        let count = self.schema.keyCount(of: table.key)
+        let count = self.schema.keyCount(of: table.key) + " AND seq > 0"
         return Query(
             sql: """
                 (SELECT coalesce((SELECT seq \(count)), 1) AS last_value, 0 AS log_cnt, EXISTS (SELECT 1 \(count)) AS is_called)

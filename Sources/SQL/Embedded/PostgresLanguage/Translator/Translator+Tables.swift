@@ -325,7 +325,9 @@ extension Translator {
                 continue
             case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED:
                 let value = try self.coerce(try self.expression(constraint.raw_expr, expecting: type), to: type)
-                sql += " GENERATED ALWAYS AS (\(value.sql)) STORED"
+                let note =
+                    self.source(ofExpression: constraint.raw_expr).map { ViewSource.note($0, of: value.sql) } ?? ""
+                sql += " GENERATED ALWAYS AS (\(note)\(value.sql)) STORED"
             case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT:
                 sql += " DEFAULT \(try self.defaultValue(constraint.raw_expr, type))"
             default:
@@ -358,8 +360,17 @@ extension Translator {
     /// In a table's definition the common ones are such as any SQLite can run: whoever exports the database opens it with
     /// another one.
     func defaultValue(_ node: Node, _ type: PostgresType) throws -> String {
-        let isCast = node.kind == PG_QUERY__NODE__NODE_TYPE_CAST
-        let inner = isCast ? node.cast.arg! : node
+        var inner = node
+        if node.kind == PG_QUERY__NODE__NODE_TYPE_CAST {
+            let cast = try self.type(node.cast.type_name.pointee)
+            let rounds = cast.isInteger && Int64(node.cast.arg.constant ?? "") == nil
+            if cast.length == nil, !rounds { inner = node.cast.arg }
+        }
+        if type.isText, let length = type.length, let given = inner.constantText,
+            given.unicodeScalars.dropFirst(max(0, length)).contains(where: { $0 != " " })
+        {
+            throw LanguageError("22001", "value too long for type \(type.description)")
+        }
         if let folded = try Self.folded(inner, as: type) {
             return "(\(type.isLong ? Self.exact(folded) : folded.sql))"
         }

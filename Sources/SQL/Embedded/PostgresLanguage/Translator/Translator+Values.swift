@@ -64,8 +64,9 @@ extension Translator {
             let full = self.name(schema, name)
             let isOwn = self.schema.enumeration(full) != nil
             return Expression(
-                isOwn ? "pg_name_oid(\(literal("type " + full)))" : "pg_type_oid(\(value.sql))", PostgresType(.oid))
-        case .regtype: return Expression("pg_type_oid(\(value.sql))", PostgresType(.oid))
+                isOwn ? "pg_name_oid(\(literal("type " + full)))" : "pg_type_oid(lower(\(value.sql)))",
+                PostgresType(.oid))
+        case .regtype: return Expression("pg_type_oid(lower(\(value.sql)))", PostgresType(.oid))
         case .regproc:
             // A function is known by its bare name here.
             let name = content(ofLiteral: value.sql).map { QualifiedName.read($0.splitExactly(at: "(")[0]).name }
@@ -289,9 +290,15 @@ extension Translator {
         if type.isText, !from.isArray, [.bool, .numeric, .float4, .float8, .timestamptz, .bytea].contains(from.kind) {
             return self.cast(value, to: .text)
         }
-        if !type.isArray, [.json, .jsonb, .float4, .bpchar].contains(type.kind), from.kind != type.kind {
+        if type.isText, type.kind == .bpchar, from.kind != .bpchar { return self.unpadded(value) }
+        if !type.isArray, [.json, .jsonb, .float4].contains(type.kind), from.kind != type.kind {
             return self.cast(value, to: PostgresType(type.kind))
         }
         return value
+    }
+
+    /// As a column of `char(n)` stores it.
+    func unpadded(_ value: Expression) -> Expression {
+        Expression("rtrim(\(self.cast(value, to: .text).sql), ' ')", PostgresType(.bpchar))
     }
 }

@@ -171,7 +171,8 @@ package struct PostgresType: Hashable, Sendable {
                 name: String(scalars: declaration.unicodeScalars.dropFirst(5).dropLast(5)), labels: [])
             return
         }
-        var name = declaration[...]
+        // SQLite's own type, which it reports in upper case, has eight bytes.
+        var name: Substring = declaration == "REAL" ? "float8" : declaration[...]
         var isArray = false
         if name.hasSuffix("[]") {
             name = name.dropLast(2)

@@ -118,6 +118,10 @@ struct Functions {
         try self.strict(connection, "pg_is_always_numbered", 2) { arguments in
             .integer(Schema.isAlwaysNumbered(Self.text(arguments[1]), in: Self.text(arguments[0])) ? 1 : 0)
         }
+        try self.strict(connection, "pg_generation", 2) { arguments in
+            let expression = TableDefinition(Self.text(arguments[0]))?.generation(of: Self.text(arguments[1]))
+            return expression.map { SQLValue.text($0) } ?? .null
+        }
         try self.strict(connection, "pg_view_type", 3) { arguments in
             Schema.type(of: Self.integer(arguments[1]), in: Self.text(arguments[0])).map { .text($0) } ?? arguments[2]
         }

@@ -42,7 +42,12 @@ final class Mailbox: Sendable {
 
     var channels: Set<ExactText> {
         get { self.waiting.withLock { $0.channels } }
-        set { self.waiting.withLock { $0.channels = newValue } }
+        set {
+            self.waiting.withLock { waiting in
+                waiting.channels = newValue
+                waiting.notices.removeAll { !newValue.contains(ExactText($0.channel)) }
+            }
+        }
     }
 
     /// Its session ends, which is the only way to tell its client.
@@ -94,6 +99,8 @@ extension PostgresSession {
     private static let maxPayloadBytes = 8000
 
     func listen(_ channel: String) throws {
+        self.beginUnit()
+        self.channels.pending.insert(ExactText(channel))
         let mailbox = self.mailbox ?? Mailbox(self.stream)
         mailbox.channels.insert(ExactText(channel))
         guard self.mailbox == nil else { return }
@@ -105,13 +112,20 @@ extension PostgresSession {
     }
 
     /// - Parameter channel: nil: all.
-    func unlisten(_ channel: String?) throws {
+    func unlisten(_ channel: String?) {
+        self.beginUnit()
+        if let channel { self.channels.pending.remove(ExactText(channel)) } else { self.channels.pending = [] }
+    }
+
+    /// Leaves all other channels at once.
+    func listenOnly(to channels: Set<ExactText>) {
+        self.channels = (channels, channels)
         guard let mailbox = self.mailbox else { return }
-        if let channel { mailbox.channels.remove(ExactText(channel)) }
-        guard channel == nil || mailbox.channels.isEmpty else { return }
+        mailbox.channels = channels
+        guard channels.isEmpty else { return }
         self.mailbox = nil
         mailbox.end()
-        try self.sql.database.listen(self.id, nil)
+        try? self.sql.database.listen(self.id, nil)
     }
 
     /// Goes out when the transaction is committed.
@@ -123,7 +137,9 @@ extension PostgresSession {
         guard payload.utf8.count < Self.maxPayloadBytes else { throw PostgresError("22023", "payload string too long") }
         let notice = Notices.Notice(channel: channel, payload: payload, sender: self.id)
         // The same said twice in a transaction is heard once.
-        if !self.unsaid.contains(notice) { self.unsaid.append(notice) }
+        if !self.unsaid.contains(where: { $0.channel.isExactly(channel) && $0.payload.isExactly(payload) }) {
+            self.unsaid.append(notice)
+        }
         guard self.unsaid.count <= 1000 else {
             throw PostgresError("54000", "a transaction says 1,000 things to listeners at most")
         }
@@ -131,6 +147,7 @@ extension PostgresSession {
 
     /// After the commit, whose client hears of it whether or not this arrives.
     func endNotices(isCommit: Bool) {
+        self.listenOnly(to: isCommit ? self.channels.pending : self.channels.committed)
         guard !self.unsaid.isEmpty else { return }
         if isCommit { try? self.sql.database.notify(self.unsaid) }
         self.unsaid = []

@@ -153,9 +153,11 @@ extension PostgresSession {
         if case .native(let error) = statement.action {
             // PostgreSQL's grammar refuses it. Where SQLite's takes it, it is SQLite's.
             guard let own = try? self.sql.statement(text), own.isAll(of: text) else { throw error }
-            let words = text.split { $0.isWhitespace }.prefix(2).map { $0.uppercased() }
+            let words = leadingWords(of: text)
             // The session would not know what became of its transaction.
-            guard !["COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE"].contains(words[0]) else { throw error }
+            guard !words.isEmpty, !["COMMIT", "END", "ROLLBACK", "SAVEPOINT", "RELEASE"].contains(words[0]) else {
+                throw error
+            }
             statement.action = .run(writes: !own.isReadOnly)
             statement.countsRows = own.columnCount > 0 || ["INSERT", "REPLACE", "UPDATE", "DELETE"].contains(words[0])
             // Clients read a word and a number where rows are counted.
@@ -275,7 +277,7 @@ extension PostgresSession {
             try self.listen(channel)
             self.complete("LISTEN")
         case .unlisten(let channel):
-            try self.unlisten(channel)
+            self.unlisten(channel)
             self.complete("UNLISTEN")
         case .notify(let channel, let payload):
             self.beginUnit()
@@ -309,12 +311,9 @@ extension PostgresSession {
             if name == nil { self.statements = [:] }
             self.complete(statement.tag)
         case .set(let name, let value, let isLocal):
-            if isLocal, self.block != .open {
-                self.notice("25P01", "SET LOCAL can only be used in transaction blocks")
-            } else {
-                self.beginUnit()
-                try self.change(name, to: value, isLocal: isLocal || name.hasPrefix("transaction_"))
-            }
+            if isLocal, self.block == .idle { self.notice("25P01", "SET LOCAL can only be used in transaction blocks") }
+            self.beginUnit()
+            try self.change(name, to: value, isLocal: isLocal || name.hasPrefix("transaction_"))
             self.sql.isPinned = self.settings.isPinned
             self.complete(statement.tag)
         case .characterize(let characteristics, let ofSession):
@@ -558,7 +557,10 @@ extension PostgresSession {
     /// EXECUTE's arguments are expressions. They are translated again, now that the types of the parameters are known.
     private func arguments(of call: Prepared, for target: Prepared) throws -> [SQLValue] {
         guard target.parameterCount > 0 else { return [] }
-        if self.block == .idle { try self.sql.beginReading() }
+        if self.block == .idle {
+            self.beginUnit()
+            try self.sql.beginReading()
+        }
         let types = Dictionary(
             uniqueKeysWithValues: (1...target.parameterCount).map { ($0, target.parameter($0).ofArgument) })
         guard case .execute(_, let arguments)? = try self.translate(call.text, types)?.statement.action else {

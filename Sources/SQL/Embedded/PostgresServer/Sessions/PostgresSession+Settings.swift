@@ -31,6 +31,9 @@ extension PostgresSession {
         self.settingsAfter?.commit.reset()
         var settings = self.settings
         settings.reset()
+        for name in ["transaction_isolation", "transaction_read_only"] where self.block == .open {
+            try? settings.set(name, self.settings.value(name))
+        }
         self.take(settings)
     }
 

@@ -18,6 +18,7 @@ extension PostgresSession {
         let settingsAfter: SettingsAfter?
         let unsaid: [Notices.Notice]
         let cursors: Set<ExactText>
+        let channels: Set<ExactText>
     }
 
     /// What no rollback takes back, as it was before a request that may run again. Else the second run would find the statement
@@ -93,7 +94,7 @@ extension PostgresSession {
         guard what == .all else { return }
         self.statements = [:]
         self.cursors = [:]
-        try self.unlisten(nil)
+        self.listenOnly(to: [])
         self.unlockAll()
         self.resetSettings()
     }
@@ -163,7 +164,7 @@ extension PostgresSession {
             self.savepoints.append(
                 Savepoint(
                     name: name, settings: self.settings, settingsAfter: self.settingsAfter, unsaid: self.unsaid,
-                    cursors: Set(self.cursors.keys)))
+                    cursors: Set(self.cursors.keys), channels: self.channels.pending))
         case .release(let name):
             try self.requireBlock("RELEASE SAVEPOINT")
             guard let at = self.savepoints.lastIndex(where: { $0.name.isExactly(name) }), try self.sql.release(name)
@@ -182,6 +183,7 @@ extension PostgresSession {
             let saved = self.savepoints[at]
             self.settingsAfter = saved.settingsAfter
             self.unsaid = saved.unsaid
+            self.channels.pending = saved.channels
             self.cursors = self.cursors.filter { saved.cursors.contains($0.key) }
             self.take(saved.settings)
             self.block = .open

@@ -38,6 +38,8 @@ final class PostgresSession {
     var settingsAfter: SettingsAfter?
     var locks: [AdvisoryLocks.Hold: HeldLock] = [:]
     var mailbox: Mailbox?
+    /// What it listens to once the transaction under way is committed, and otherwise.
+    var channels: (pending: Set<ExactText>, committed: Set<ExactText>) = ([], [])
     /// What the transaction under way says when it is committed.
     var unsaid: [Notices.Notice] = []
     var block = Block.idle
@@ -185,7 +187,7 @@ final class PostgresSession {
         }
         self.sql?.abandon()
         self.unlockAll(isEnd: true)
-        try? self.unlisten(nil)
+        self.listenOnly(to: [])
         self.releaseCopy?()
     }
 
