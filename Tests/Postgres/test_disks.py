@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import time
 
 import psycopg
 import pytest
@@ -94,6 +95,18 @@ def test_a_full_primary_hands_over_and_is_not_cloned(cluster, disks, shop):
         eventually("the incident", lambda: failovers() == [(a, "disk full")])
     shop.roles()
     assert (shop.path(a) / "data").stat().st_ino == inode
+
+
+def test_a_login_that_has_no_room_is_not_taken_for_damage(cluster, disks, shop):
+    node = shop.roles()[1]
+    caches = list(shop.path(node).glob("data/base/*/pg_internal.init"))
+    with disks[node].filled():
+        # As after a vacuum of the catalog, the next login has to write them again.
+        for cache in caches:
+            cache.rename(cache.with_suffix(".init.old"))
+        time.sleep(10)
+    shop.roles()
+    assert "corrupt page" not in cluster.say("incidents")
 
 
 def test_a_primary_whose_disk_hangs_is_replaced(cluster, disks, shop):

@@ -149,6 +149,8 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
         create function quiet() returns int set log_statement = 'none' return 1;
         create function lax() returns int set plpgsql.variable_conflict = use_column return 1;
         create cast (varchar as uuid) with inout; revoke execute on function akeys from public;
+        revoke usage on language plpgsql from public; revoke usage on type hstore, span from public;
+        revoke all on schema public from public;
         create function note() returns event_trigger language plpgsql as 'begin end';
         create event trigger audit on sql_drop execute function note()"""
     move = ["space", "import", "other", old_database(old_server, "obstacles", schema)]
@@ -157,7 +159,9 @@ def test_an_import_lists_all_obstacles_first_and_skips_them_by_name(cluster, old
     names = sorted(set(re.findall("--skip '(.*?)'", refusal(*move))))
     assert names == [
         "ACL FUNCTION pg_reload_conf()",
+        "ACL LANGUAGE plpgsql",
         "ACL public.FUNCTION akeys(public.hstore)",
+        "ACL public.TYPE hstore",
         "CAST CAST (character varying AS uuid)",
         "EVENT TRIGGER audit",
         "EXTENSION moddatetime",
@@ -209,6 +213,30 @@ def test_extension_schemas_parameters_and_monitoring_grants_move_in(cluster, old
     assert space.run(query, **hr) == ["all6378168"]
 
 
+@pytest.mark.long
+def test_materialized_views_and_arrays_keep_their_contents(cluster, old_server, create, tmp_path):
+    schema = """create role staff; create role clerk in role staff; create role guest noinherit in role staff;
+        create role auditor bypassrls; alter database filled set array_nulls = off;
+        create table sale as select generate_series(1, 3) id, array[null] tags; grant select on sale to clerk, guest, auditor;
+        alter table sale enable row level security, owner to app; create policy few on sale to staff using (id < 3);"""
+    counts = {"clerk": 2, "guest": 0, "auditor": 3, "postgres": 3}
+    for role in counts:
+        schema += f"create materialized view {role} as table sale; alter materialized view {role} owner to {role};"
+    space = create("--copies=1")
+    space.run("drop table t")
+
+    def contents():
+        return {view: space.run(f"select count(*) from {view} where tags[1] is null")[0] for view in counts}
+
+    cluster.ask("space", "import", "other", old_database(old_server, "filled", schema))
+    space.run("create materialized view writer as table sale")
+    counts["writer"] = 3
+    assert contents() == counts
+    cluster.ask("backup", "create", str(tmp_path), "--space", "other")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "other", "--replace")
+    assert contents() == counts
+
+
 def test_an_import_analyzes_and_compares_row_counts(old_server, create, refusal):
     # Loading `orders` adds a row to the other table.
     schema = r"""create table "a ""\log" (id int);
@@ -253,8 +281,9 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
         assert "--extensions" in refusal(*move)
         session.execute("drop extension file_fdw")
         session.execute("create table late (id int check (session_user = 'postgres')); insert into late values (1)")
+        session.execute("grant hr to web")
         assert "violates" in refusal(*move)
-        session.execute("drop table late")
+        session.execute("drop table late; revoke hr from web")
     assert space.run("select tablename from pg_tables where schemaname in ('public', 'payroll')") == []
 
     with old_server("postgres") as session:

@@ -33,8 +33,14 @@ package struct DumpEntry {
         self.isGrantInCatalog && functions.contains(where: self.isGrant(on:))
     }
 
-    func isGrant(on function: String) -> Bool {
+    private func isGrant(on function: String) -> Bool {
         self.kind == "ACL" && self.name?.starts(with: "FUNCTION \(function)(".utf8) == true
+    }
+
+    /// Of an `ACL`: it takes something from all roles, or from a predefined one.
+    var revokesInitialRight: Bool {
+        let statements = String(decoding: self.definition ?? [], as: UTF8.self)
+        return statements.contains(" FROM PUBLIC;") || statements.contains(" FROM pg_")
     }
 
     mutating func omit() { (self.definition, self.owner, self.hasData) = ([], [], false) }

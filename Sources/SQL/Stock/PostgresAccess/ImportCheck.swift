@@ -8,8 +8,6 @@ package struct ImportCheck {
         var reasons: [String: String]
         /// The catalog's functions whose grants are carried over.
         var functions: [String]
-        /// Extensions' functions that were taken from `PUBLIC`.
-        var revoked: [String]?
     }
 
     /// For the space: the extensions that it has, or that a dump can create.
@@ -42,9 +40,6 @@ package struct ImportCheck {
                 \(catalogs.map { "UNION ALL SELECT tableoid, oid FROM pg_\($0)" }.joined(separator: " "))) o)
             SELECT jsonb_build_object(
               'reasons', (SELECT coalesce(jsonb_object_agg(class || '/' || id, reason), '{}') FROM found WHERE id >= 16384),
-              'revoked', (SELECT jsonb_agg(proname) FROM pg_proc p JOIN pg_depend ON (classid, objid, deptype) = (p.tableoid, p.oid, 'e')
-                WHERE NOT has_function_privilege('public', p.oid, 'EXECUTE')
-                AND NOT EXISTS (SELECT FROM pg_init_privs WHERE (classoid, objoid) = (p.tableoid, p.oid))),
               'functions', (SELECT jsonb_agg(proname) FROM pg_proc
                 WHERE oid IN (\(DumpHeader.monitoringFunctions)) OR proname IN ('lo_creat', 'lo_create', 'lo_from_bytea')))
             """
@@ -60,6 +55,8 @@ package struct ImportCheck {
     private var blocked: [Int: String] = [:]
     /// The IDs of the tables and views so far.
     private var relations: Set<Int> = []
+    /// Those of all objects so far.
+    private var objects: Set<Int> = []
 
     package init(_ findings: Findings, skipping skips: [String]) {
         self.findings = findings
@@ -71,6 +68,7 @@ package struct ImportCheck {
         if ["TABLE", "FOREIGN TABLE", "VIEW", "MATERIALIZED VIEW"].contains(entry.kind) {
             self.relations.insert(entry.id)
         }
+        if entry.kind != "ACL" { self.objects.insert(entry.id) }
         let needed = entry.dependencies.compactMap { self.blocked[$0] }.first
         guard let reason = self.reason(against: entry) ?? needed.map({ "it needs \($0)" }) else { return }
         entry.omit()
@@ -99,10 +97,12 @@ package struct ImportCheck {
     }
 
     private func reason(against entry: DumpEntry) -> String? {
-        if self.findings.revoked?.contains(where: entry.isGrant(on:)) == true {
-            return "only a superuser can revoke an extension's function"
+        guard entry.kind == "ACL" else { return self.findings.reasons[entry.object] }
+        if entry.isGrantInCatalog {
+            return entry.isGrant(onOneOf: self.findings.functions) ? nil : "only a superuser can grant or revoke that"
         }
-        guard entry.isGrantInCatalog else { return self.findings.reasons[entry.object] }
-        return entry.isGrant(onOneOf: self.findings.functions) ? nil : "only a superuser can grant or revoke that"
+        // What the dump does not create is a superuser's, such as an extension's view. For others, `REVOKE` only warns.
+        let isOwn = !self.objects.isDisjoint(with: entry.dependencies) || entry.name == Array("SCHEMA public".utf8)
+        return entry.revokesInitialRight && !isOwn ? "only a superuser can revoke that" : nil
     }
 }

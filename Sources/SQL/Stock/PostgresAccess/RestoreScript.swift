@@ -16,11 +16,13 @@ package struct RestoreScript {
         self.allowsRoles = allowsRoles
     }
 
+    /// A materialized view is filled with what its owner can see, so the roles get their rights first.
     package var before: String {
-        Self.cleanUp
-            + self.block(
-                self.placeExtensions + self.createRoles + self.applySettings + Self.suspendPowers
-                    + self.createRestorer + Self.allowParameters)
+        let steps = [
+            self.placeExtensions, Self.forgetMemberships, self.createRoles, self.applySettings, Self.suspendPowers,
+            self.applyMemberships(isFinal: false), self.createRestorer, Self.allowParameters,
+        ]
+        return Self.cleanUp + self.block(steps.joined())
     }
 
     /// Even if the dump has failed.
@@ -36,11 +38,11 @@ package struct RestoreScript {
 
     /// - Parameter bystanders: the administrators who own nothing in the dump.
     package func after(bystanders: [String]) -> String {
-        Self.cleanUp
-            + self.block(
-                Self.disown(bystanders) + self.applyAttributes + self.applyMemberships + self.applyGrants
-                    + Self.applyFunctionGrants
-                    + Self.adoptJobs + Self.applySlots)
+        let steps = [
+            Self.disown(bystanders), self.applyAttributes, self.applyMemberships(isFinal: true), self.applyGrants,
+            Self.applyFunctionGrants, Self.adoptJobs, Self.applySlots,
+        ]
+        return Self.cleanUp + self.block(steps.joined())
     }
 
     private func block(_ statements: String) -> String {
@@ -101,14 +103,22 @@ package struct RestoreScript {
         LOOP EXECUTE format('GRANT SET ON PARAMETER %I TO \(Role.restorer)', item.name); END LOOP;
         """
 
+    /// An import that has failed may have left some that the old server has revoked since.
+    private static let forgetMemberships = """
+        FOR item IN SELECT roleid::regrole AS role, member::regrole, pg_get_userbyid(grantor) AS grantor FROM pg_auth_members
+          WHERE pg_get_userbyid(member) IN (SELECT name FROM \(Self.roles)) AND pg_get_userbyid(roleid) !~ '^kintsugi_'
+        LOOP EXECUTE format('REVOKE %s FROM %s GRANTED BY %I CASCADE', item.role, item.member, item.grantor); END LOOP;
+        """
+
     /// A former superuser's views and functions still reach all data.
     private var createRoles: String {
         """
         FOR item IN SELECT * FROM \(Self.roles) LOOP
-          EXECUTE format('%s ROLE %I INHERIT',
-            CASE WHEN to_regrole(quote_ident(item.name)) IS NULL THEN 'CREATE' ELSE 'ALTER' END, item.name);
+          EXECUTE format('%s ROLE %I INHERIT %sBYPASSRLS',
+            CASE WHEN to_regrole(quote_ident(item.name)) IS NULL THEN 'CREATE' ELSE 'ALTER' END, item.name,
+            CASE WHEN item.bypassrls OR item.superuser AND \(self.isImport) THEN '' ELSE 'NO' END);
           IF item.superuser AND \(self.isImport) THEN
-            EXECUTE format('ALTER ROLE %1$I BYPASSRLS; GRANT pg_read_all_data, pg_write_all_data TO %1$I', item.name);
+            EXECUTE format('GRANT pg_read_all_data, pg_write_all_data TO %I', item.name);
           END IF;
         END LOOP;
         """
@@ -179,23 +189,25 @@ package struct RestoreScript {
     private var applyAttributes: String {
         """
         FOR item IN SELECT * FROM \(Self.roles) LOOP
-          EXECUTE format('ALTER ROLE %I %sINHERIT %sCREATEROLE %sBYPASSRLS CONNECTION LIMIT %s', item.name,
+          EXECUTE format('ALTER ROLE %I %sINHERIT %sCREATEROLE CONNECTION LIMIT %s', item.name,
             CASE WHEN item.inherit THEN '' ELSE 'NO' END, CASE WHEN item.createrole AND \(self.allowsRoles) THEN '' ELSE 'NO' END,
-            CASE WHEN item.bypassrls OR item.superuser AND \(self.isImport) THEN '' ELSE 'NO' END, item.connections);
+            item.connections);
         END LOOP;
         """
     }
 
     /// The common owner manages the roles: all of an import, and else those without a login. It is the grantor wherever it can
     /// be, because only the grantor can revoke. A role that is a writer's here cannot be the owner's, and gives up its objects.
-    private var applyMemberships: String {
+    ///
+    /// - Parameter isFinal: during the load all roles inherit. So before version 16, a membership that must not be inherited waits.
+    private func applyMemberships(isFinal: Bool) -> String {
         """
         FOR item IN
           SELECT 0 AS step, name AS role, '\(Role.owner)'::name AS member, true AS admin, \(self.isImport) AS inherit,
             \(self.isImport) AS "set" FROM \(Self.roles) AND (\(self.isImport) OR has_options AND NOT login)
           UNION ALL SELECT CASE member WHEN '\(Role.owner)' THEN 1 ELSE 2 END, m.* FROM \(Self.members)
             JOIN pg_authid ON rolname = role WHERE NOT rolsuper AND NOT rolreplication AND NOT \(Self.isUnsafe)
-              AND role <> '\(Role.operators)'
+              AND role <> '\(Role.operators)' AND (\(isFinal) OR has_options OR m.inherit)
           ORDER BY step
         LOOP BEGIN
           EXECUTE format('GRANT %I TO %I %s %s', item.role, item.member,

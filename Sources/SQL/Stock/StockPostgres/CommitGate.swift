@@ -139,8 +139,9 @@ final class CommitGate: Sendable {
         var filtered = session
         filtered.onRequest = { bytes in
             filter.catchUpWithAccounts()
-            try session.onRequest(&bytes)
+            // The session may put in statements of its own, which a full disk must not stop.
             try filter.clientSent(&bytes)
+            try session.onRequest(&bytes)
         }
         filtered.onReply = { bytes in
             try filter.serverSent(&bytes)

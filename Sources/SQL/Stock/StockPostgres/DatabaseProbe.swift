@@ -1,4 +1,5 @@
 import Locking
+import PostgresFailover
 import PostgresRelay
 import Replication
 import SQLText
@@ -25,6 +26,8 @@ struct DatabaseProbe {
     /// - Parameter error: of the superuser's login to that database, or of its query of the catalog.
     func showsDamage(_ error: any Error) -> Bool {
         guard let code = (error as? Failure)?.code else { return false }
+        // A login that has no room for its cache of the catalog fails with an internal error.
+        if code == "XX000", self.space.directory.budget.isCritical { return false }
         // Internal errors, failed system calls, and forbidden files.
         if code.hasPrefix("XX") || code.hasPrefix("58") || code == "42501" { return true }
         // If the database exists, these mean that its directory or its `PG_VERSION` is bad.
