@@ -48,6 +48,20 @@ import Testing
         #expect(try !self.space(in: index, basedAt: [1, 5, 7]).isApproaching(second(41), within: .seconds(60)))
     }
 
+    @Test(arguments: ["carts", "forgotten"]) func aGroupIsUsedAgainAfterTheDisksHaveGoneBack(formerName: String) throws
+    {
+        var index = self.index([(.catalog, 50), (.space(), 10)])
+        index.chains[1].state = .dropped
+        index.chains[1].source.space = formerName
+        var uploader = Uploader(continuing: index, nextNumber: 9)
+        uploader.follow(SourceList([.catalog, .space()], dropped: []))
+        uploader.take(.start(at: 40), at: second(20))
+        uploader.store(at: 40)
+        let space = try self.space(in: uploader.archived, basedAt: [1, 5, 25])
+        #expect(space.isCurrent && !space.isDropped)
+        #expect(space.contains(second(7)) == (formerName == "carts"))
+    }
+
     @Test func aGapLeavesEarlierMomentsRestorable() throws {
         var uploader = Uploader(continuing: self.index([(.catalog, 50), (.space(), 10)]), nextNumber: 9)
         uploader.follow(SourceList([.catalog, .space()], dropped: []))

@@ -75,6 +75,19 @@ import Testing
         #expect(self.uploader.store(at: 1)?.index?.chains.map(\.state) == [.dropped])
     }
 
+    @Test func aSpaceThatTheCatalogHasForgottenEndsWithTheCatalogsChain() {
+        var uploader = Uploader(following: [.catalog, .space()])
+        uploader.follow(SourceList([.catalog], dropped: []))
+        uploader.noteLacking(.system, isCertain: true, at: second(1))
+        #expect(uploader.followed.isEmpty)
+    }
+
+    @Test func theWALsChainEndsWithThatOfItsLog() {
+        var uploader = Uploader(following: [.catalog, .space(), .space(StreamID(cache.group, isWAL: true))])
+        uploader.noteLacking(cache, isCertain: true, at: second(1))
+        #expect(uploader.followed == [.system])
+    }
+
     @Test(arguments: [true, false]) func aBucketsEntriesWaitForTheirChunks(areFound: Bool) {
         var uploader = Uploader(following: [.space(kind: .files)])
         uploader.take(self.first, at: second(2))

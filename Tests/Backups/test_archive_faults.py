@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 import threading
 import time
 from contextlib import closing
@@ -145,8 +146,9 @@ def test_what_the_old_site_took_after_a_recovery_is_listed_and_restorable(tmp_pa
         eventually("the failure", lambda: kintsugi.status()["archive"].get("error"))
         write(carts, [2])
         Command()("recover", "--dir", tmp_path / "new", "--from", *target, "--accept-loss", "--stopped")
-        server.script = lambda _: None
         eventually("the fence", lambda: kintsugi.status().get("fenced"))
+        server.script = lambda _: None
+        eventually("the upload", lambda: not kintsugi.status()["archive"].get("error"))
         with pytest.raises(redis.RedisError, match="another site has taken over"):
             write(carts, [3])
         assert "another site has taken over" in str(run("status", *kintsugi.flags)[1])
@@ -245,3 +247,49 @@ def test_a_power_cut_of_all_nodes_and_a_lost_share_are_reported_truly(tmp_path, 
         for load in loads:
             kintsugi("backup", "restore", *target, "--space", load.items.name, "--as", f"{load.items.name}-copy")
             assert set(load.acknowledged) <= type(load.items)(kintsugi, f"{load.items.name}-copy").read(PORTS[0])
+
+
+@pytest.mark.long
+def test_the_archive_follows_disks_that_have_gone_back(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
+        cluster.founders = range(1, 2)
+        cluster.start(1)
+        kintsugi = Command("--connect", cluster.address(1, "redis"))
+        shop = StockRows.create(kintsugi, "shop")
+        carts = Keys.create(kintsugi, "carts")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "shop", "carts")
+        cluster.stop(1)
+        subprocess.run(["cp", "-a", tmp_path / "1", tmp_path / "snapshot"], check=True)
+        cluster.start(1)
+        kintsugi("backup", "restore", *target, "--space", "carts", "--replace")
+        write(shop, range(100, 300))
+        archived(kintsugi, "shop", "carts")
+        cluster.stop(1)
+        shutil.rmtree(tmp_path / "1")
+        os.rename(tmp_path / "snapshot", tmp_path / "1")
+        cluster.start(1)
+        for items in carts, shop:
+            write(items, [1])
+            archived(kintsugi, items.name)
+            kintsugi("backup", "restore", *target, "--space", items.name, "--as", f"{items.name}-copy")
+            assert type(items)(kintsugi, f"{items.name}-copy").read(PORTS[0]) == {1}
+
+
+@pytest.mark.long
+def test_a_space_that_has_left_the_archive_comes_from_a_newer_backup(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "node", PORT) as kintsugi:
+        carts = Keys.create(kintsugi, "carts")
+        kintsugi("backup", "schedule", *target, "--continuous")
+        archived(kintsugi, "carts")
+        kintsugi("backup", "schedule", *target, "--continuous", "--exclude", "carts")
+        archived(kintsugi, "default")
+        # A backup's time is in whole seconds.
+        time.sleep(1)
+        write(carts, [1])
+        kintsugi("backup", "create", *target)
+        archived(kintsugi, "default")
+        kintsugi("backup", "restore", *target, "--space", "carts", "--replace")
+        assert carts.read(PORT + 1) == {1}

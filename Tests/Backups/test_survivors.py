@@ -118,6 +118,28 @@ def test_recover_takes_the_best_copy_of_postgres_and_keeps_the_s3_key(tmp_path):
         eventually("the metric", lambda: unknown_losses(1))
 
 
+@pytest.mark.long
+def test_a_corrupt_entry_is_taken_from_another_survivor_or_reported(tmp_path):
+    values = {str(item): b"value-%04d" % item * 900 for item in range(30)}
+    with three_nodes(tmp_path / "old") as (_, command):
+        command("space", "create", "carts", "--strategy", "in-sync", "--min-copies", 3)
+        carts = redis.Redis(HOST, PORT + 1, space(command, "carts")["number"])
+        eventually("three copies", lambda: attempt(lambda: carts.set("0", "")))
+        for key, value in values.items():
+            carts.set(key, value)
+    for node, key in (1, "10"), (2, "20"):
+        for file in tmp_path.glob(f"old/{node}/journal/*"):
+            if (offset := file.read_bytes().find(values[key][:3500])) >= 0:
+                with file.open("r+b") as segment:
+                    segment.seek(offset)
+                    segment.write(b"rot")
+    with recovered(tmp_path / "old", 1, 2) as receipt:
+        assert eventually("the keys", lambda: attempt(lambda: carts.mget(list(values)))) == list(values.values())
+        assert receipt["warnings"] == []
+    [warning] = Command()("recover", "--dir", tmp_path / "alone", "--survivors", tmp_path / "old/1")["warnings"]
+    assert "carts is corrupt" in warning
+
+
 def test_a_partial_export_and_a_recovered_shard_admit_their_loss(tmp_path):
     with three_nodes(tmp_path / "nodes") as (cluster, command):
         command("space", "create", "carts", "--shards", 3, "--copies", 2)

@@ -4,6 +4,21 @@ package import Replication
 package struct SpacePeriods: Equatable, Sendable {
     package typealias Period = ClosedRange<WallTime>
 
+    /// After the disks have gone back, a new space can get the group of a forgotten one.
+    private struct Identity: Hashable {
+        let parent: GroupID
+        let name: String
+        let kind: SpaceKind?
+        let parts: Int
+
+        init(_ source: Source) {
+            self.parent = source.parent
+            self.name = source.space
+            self.kind = source.kind
+            self.parts = source.parts
+        }
+    }
+
     package let name: String
     package let kind: SpaceKind?
     /// Of all its streams, oldest first.
@@ -12,7 +27,7 @@ package struct SpacePeriods: Equatable, Sendable {
     package private(set) var periods: [Period]
 
     package var parent: GroupID { self.chains[0].source.parent }
-    package var isDropped: Bool { self.chains.contains { $0.state == .dropped } }
+    package var isDropped: Bool { !self.isFollowed && self.chains.contains { $0.state == .dropped } }
     /// The archive follows it, although it may still lack a base.
     package var isFollowed: Bool { self.chains.contains { $0.state == .open } }
     /// Each of its streams is followed and has a base.
@@ -21,8 +36,9 @@ package struct SpacePeriods: Equatable, Sendable {
     /// Of every space, in the order of their creation.
     package static func all(in index: ArchiveIndex, bases: [Base]) -> [SpacePeriods] {
         let basesByStream = Dictionary(grouping: bases, by: \.stream)
-        let spaces = Dictionary(grouping: index.chains, by: \.source.parent)
-        var all = spaces.sorted { $0.key < $1.key }.map { SpacePeriods($0.value, basesByStream) }
+        let spaces = Dictionary(grouping: index.chains) { Identity($0.source) }
+        var all = spaces.values.map { SpacePeriods($0, basesByStream) }
+        all.sort { ($0.parent, $0.chains[0].since) < ($1.parent, $1.chains[0].since) }
         // A space is restored with the catalog of the same moment.
         let catalog = all.first { $0.parent == .system }?.periods ?? []
         for at in all.indices { all[at].periods = Self.common(all[at].periods, catalog) }

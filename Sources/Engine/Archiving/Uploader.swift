@@ -154,10 +154,13 @@ package struct Uploader: Sendable {
         self.hasChainsChanged = true
     }
 
+    /// The disks may have gone back, which only a log's hashes show. PostgreSQL then uses its timelines again for other WAL,
+    /// and the catalog never reports the drop of a space that it has forgotten.
     private mutating func breakChain(of stream: StreamID) {
         guard let at = self.places[stream] else { return }
         self.gaps.append(self.index.chains[at])
-        self.close(stream, as: .broken)
+        let forgotten = stream == .system ? self.followed.filter { self.sources[$0] == nil } : []
+        for ended in [stream, StreamID(stream.group, isWAL: true)] + forgotten { self.close(ended, as: .broken) }
     }
 
     private mutating func close(_ stream: StreamID, as state: Chain.State) {

@@ -11,7 +11,7 @@ package struct Survivor: Sendable {
     package let identity: NodeIdentity
     /// Where the others reached this node.
     package let address: (host: String, port: Int)
-    package let groups: [RecoveredGroup]
+    package private(set) var groups: [RecoveredGroup]
     /// With which `default` was founded.
     package let strategy: Strategy
     /// Of the seed that it was formatted from; nil if that cannot be read.
@@ -61,9 +61,39 @@ package struct Survivor: Sendable {
         let last = found.readable.last.map { ($0.term, $0.index) }
         return last ?? found.snapshot.map { ($0.term, $0.index) } ?? (0, 0)
     }
+
+    /// With its corrupt entries replaced by sound copies from the others.
+    package func mended(from all: [Survivor]) -> Survivor {
+        var mended = self
+        for (at, group) in self.groups.enumerated() where !group.holes.isEmpty {
+            mended.groups[at].fillHoles(from: all.flatMap { $0[group.group]?.entries ?? [] })
+        }
+        return mended
+    }
+
+    /// Whether damage hides entries here that may be later than all that can be read on any survivor.
+    package func hidesEntries(of id: GroupID, among all: [Survivor]) -> Bool {
+        guard let group = self[id] else { return false }
+        let end = group.end
+        let term: Term = end.term == 0 ? group.hardState.term : end.term
+        return group.isEndUncertain || !group.holes.isEmpty && all.allSatisfy { $0.end(of: id) < (term, end.index) }
+    }
 }
 
 extension RecoveredGroup {
+    /// It goes backwards, because an entry has the hash of the one before it.
+    fileprivate mutating func fillHoles(from copies: [Entry]) {
+        let copies = Dictionary(grouping: copies, by: \.index)
+        var known: [LogIndex: Entry] = [:]
+        for entry in self.entries { known[entry.index] = entry }
+        for var hole in self.holes.reversed() {
+            hole.hash = hole.hash ?? known[hole.index + 1]?.previousHash
+            known[hole.index] = copies[hole.index]?.first(where: hole.matches)
+        }
+        self.entries = known.values.sorted { $0.index < $1.index }
+        self.holes.removeAll { known[$0.index] != nil }
+    }
+
     /// The entries up to the first that is missing.
     package var readable: ArraySlice<Entry> {
         guard let hole = self.holes.first else { return self.entries[...] }

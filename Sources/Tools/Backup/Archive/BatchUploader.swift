@@ -57,6 +57,8 @@ struct BatchUploader {
         guard try self.links.cluster.history() == context.name else { throw BackupScheduler.cancellation }
         let expected = progress.value.batch ?? context.status.archive?.batch
         let end = try self.repository.end(of: context.name, from: expected ?? 0)
+        // A site whose history was pruned, or that may no longer write, stores no batch after which it would look.
+        if (try? self.repository.isPromoted(context.name)) == true { progress.state.withLock { $0.isFenced = true } }
         if let expected, end == nil {
             throw BackupError(
                 "the target has lost batch \(expected): mount it again, or run `kintsugi backup schedule` to start anew there"

@@ -160,13 +160,15 @@ package struct ReplayPlan {
         return true
     }
 
-    /// Of spaces that have had the same name, the last that has the moment.
+    /// Of spaces that have had the same name and have the moment, the one that is followed, or else the last.
     private static func choose(_ names: [String], at moment: WallTime?, in archive: StoredArchive) -> [SpacePeriods]? {
         func serves(_ space: SpacePeriods) -> Bool { moment.map(space.contains) ?? !space.periods.isEmpty }
         guard archive.catalog.map(serves) == true else { return nil }
         let candidates = archive.namedSpaces.filter(serves)
         guard !names.isEmpty else { return candidates.filter { moment != nil || $0.isFollowed } }
-        let chosen = Set(names).sorted().compactMap { name in candidates.last { $0.name == name } }
+        let chosen = Set(names).sorted().compactMap { name in
+            candidates.last { $0.name == name && $0.isFollowed } ?? candidates.last { $0.name == name }
+        }
         return chosen.count == Set(names).count ? chosen : nil
     }
 

@@ -95,7 +95,17 @@ extension BackupCommand {
             {
                 return archive.name.includes(history)
             }
-            return end.milliseconds / 1000 >= manifest?.started ?? 0
+            guard end.milliseconds / 1000 >= manifest?.started ?? 0 else { return false }
+            // The schedule may leave out the chosen spaces, which then end earlier.
+            guard ownBackup != nil, !self.space.isEmpty,
+                let choice = try? repository.choose(id: nil, only: self.space, for: own), choice.gaps.isEmpty
+            else { return true }
+            let archived = archives.filter { own?.includes($0.name) == true }.flatMap(\.namedSpaces)
+            return choice.sources.contains { source in
+                let spaces = archived.filter { $0.name == source.space.definition.name }
+                let started = WallTime(nanoseconds: UInt64(source.started) * 1_000_000_000)
+                return spaces.flatMap(\.periods).contains { $0.upperBound >= started }
+            }
         }
 
         private func restoreBackup(

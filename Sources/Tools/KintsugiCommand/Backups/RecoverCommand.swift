@@ -92,7 +92,8 @@ struct RecoverCommand: ParsableCommand {
             ? [site.directory] : []
         let paths = own + self.survivors.filter { !own.contains($0) }
         let (best, node, findings) = try site.build(from: paths) { path in
-            let found = try paths.map { try Survivor(at: $0) }
+            let disks = try paths.map { try Survivor(at: $0) }
+            let found = disks.map { $0.mended(from: disks) }
             guard Set(found.map(\.identity.cluster)).count == 1 else {
                 throw CommandFailure.usage("The directories are of different clusters, or none is named.")
             }
@@ -145,7 +146,15 @@ struct RecoverCommand: ParsableCommand {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")
         }
+        func checkLog(of group: GroupID, named name: String) {
+            guard all.contains(where: { $0.hidesEntries(of: group, among: all) }) else { return }
+            findings.warnings.append(
+                "The log of \(name) is corrupt, so changes from that point on may be missing: add a survivor, or use a backup."
+            )
+        }
+        checkLog(of: .system, named: "the catalog of spaces and users")
         for space in catalog.spaces where !space.isStaged {
+            checkLog(of: space.group.id, named: space.name)
             if !draft.has(space.group.id) {
                 findings.missing.append(space.name)
             } else if space.kind == .postgres {
@@ -176,6 +185,7 @@ struct RecoverCommand: ParsableCommand {
                 """
                 {"node":\(node),"dir":\(Self.quoted(directory)),"from":\(Self.quoted(survivor.path)),\
                 "missing":[\(findings.missing.map(Self.quoted).joined(separator: ","))],\
+                "warnings":\(encoded(findings.warnings)),\
                 "groups":[{"group":"default","term":\(term),"index":\(index),"time":"\(time)","unreadable":\(missing)}]}
                 """)
             return

@@ -26,6 +26,8 @@ struct BatchWalk {
         let replay: any StreamReplay
         /// The replay has every change up to this time.
         fileprivate(set) var reached: WallTime
+        /// Whether the walk has come to its chain. Nil until an index tells.
+        fileprivate var hasBegun: Bool?
         fileprivate var isOver = false
         fileprivate var hasStopped = false
         fileprivate var hasEnded = false
@@ -78,6 +80,13 @@ struct BatchWalk {
         guard let first = self.runs.map(\.part.backup.bases.firstBatch).min(), first <= archive.lastBatch else {
             return
         }
+        if first > 0, self.places.keys.contains(where: \.isWAL) {
+            let earliest: UInt64 = first - min(first, Uploader.indexDistance)
+            try repository.forEachBatch(of: archive.name, in: earliest...(first - 1)) { _, read in
+                if case .success(let batch) = read { self.noteBeginnings(in: batch) }
+                return true
+            }
+        }
         var expected = first
         try repository.forEachBatch(of: archive.name, in: first...archive.lastBatch) { name, read in
             if name.number > expected, self.damage == nil { self.damage = BackupError("batch \(expected) is missing") }
@@ -85,11 +94,21 @@ struct BatchWalk {
             switch read {
             case .failure(let damage): self.damage = self.damage ?? damage
             case .success(let batch):
+                self.noteBeginnings(in: batch)
                 for stretch in batch.stretches { try self.take(stretch) }
                 for chain in batch.index?.chains ?? [] { self.follow(chain) }
                 try progress(batch.stretches.reduce(0) { $0 + $1.body.count })
             }
             return !self.runs.allSatisfy(self.isDone)
+        }
+    }
+
+    /// If the disks have gone back, an earlier chain has other WAL at the same positions. A chain's first batch has an index.
+    private mutating func noteBeginnings(in batch: Batch) {
+        for chain in batch.index?.chains ?? [] where chain.source.stream.isWAL {
+            guard let at = self.places[chain.source.stream], self.runs[at].hasBegun != true else { continue }
+            let isOwn = chain.since == self.runs[at].part.chain.since
+            self.runs[at].hasBegun = isOwn
         }
     }
 
@@ -104,6 +123,7 @@ struct BatchWalk {
     private mutating func take(_ stretch: Stretch) throws {
         guard let at = self.places[stretch.stream], !self.isDone(self.runs[at]) else { return }
         let run = self.runs[at]
+        guard run.hasBegun != false else { return }
         let isWithinLimit: Bool
         do { isWithinLimit = try run.replay.take(stretch) } catch {
             throw BackupError("replaying '\(run.part.chain.source.space)': \(error)")
