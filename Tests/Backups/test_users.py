@@ -39,3 +39,20 @@ def test_users_survive_snapshots_and_an_administrator_restores_a_removed_one(tmp
             session.execute("select 1")
         operator("backup", "restore", tmp_path / "b", "--replace")
         connect().close()
+
+
+@pytest.mark.long
+def test_a_former_writer_does_not_own_its_restored_tables(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
+        cluster.require_password("shared")
+        cluster.start(*NODES)
+        cluster.ask("space", "create", "shop", "--kind", "postgres")
+        password = cluster.ask("user", "add", "app", "--space", "shop", "--can", "write")["password"]
+        login = f"host={HOST} port={cluster.port(1, 'postgres')} dbname=shop user=app"
+        with psycopg.connect(login, password=password) as session:
+            session.execute("set role none; create table own (id int)")
+        cluster.ask("backup", "create", str(tmp_path / "b"))
+        cluster.ask("user", "grant", "app", "--space", "shop", "--can", "read")
+        cluster.ask("backup", "restore", str(tmp_path / "b"), "--space", "shop", "--replace")
+        with psycopg.connect(login, password=password) as session, pytest.raises(psycopg.errors.InsufficientPrivilege):
+            session.execute("insert into own values (1)")

@@ -35,7 +35,7 @@ package struct DumpHeader: Sendable {
 
     private static let whole = """
         jsonb_build_object('roles', \(Self.roles), 'members', \(Self.members), 'settings', \(Self.settings),
-          'grants', \(Self.grants), 'tables', \(Self.tables),
+          'grants', \(Self.grants), 'tables', \(Self.tables), 'writers', \(Self.writers),
           'extensions', (SELECT jsonb_object_agg(extname, nspname) FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace),
           'extension_versions', (SELECT jsonb_object_agg(extname, extversion) FROM pg_extension),
           'parameters', \(Self.parameters), 'function_grants', \(Self.functionGrants),
@@ -60,6 +60,12 @@ package struct DumpHeader: Sendable {
         WHERE (m.rolname !~ '^(pg|kintsugi)_' OR m.rolname IN ('\(Role.owner)', '\(Role.reader)'))
           AND NOT (r.rolname ~ '^kintsugi_' AND m.rolcanlogin)
         GROUP BY 1, 2 ORDER BY 1, 2
+        """)
+
+    private static let writers = Self.list(
+        """
+        SELECT rolname AS name FROM pg_auth_members JOIN pg_roles r ON r.oid = member
+        WHERE roleid = to_regrole('\(Role.owner)') AND rolcanlogin AND rolname !~ '^kintsugi_' GROUP BY 1 ORDER BY 1
         """)
 
     private static let settings = Self.list(

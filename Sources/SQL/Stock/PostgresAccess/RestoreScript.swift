@@ -40,7 +40,7 @@ package struct RestoreScript {
     package func after(bystanders: [String]) -> String {
         let steps = [
             Self.disown(bystanders), self.applyAttributes, self.applyMemberships(isFinal: true), self.applyGrants,
-            Self.applyFunctionGrants, Self.adoptJobs, Self.applySlots,
+            Self.applyFunctionGrants, Self.adoptJobs, Self.applySlots, Self.disownFormerWriters,
         ]
         return Self.cleanUp + self.block(steps.joined())
     }
@@ -185,6 +185,13 @@ package struct RestoreScript {
         LOOP EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.rolname); END LOOP;
         """
     }
+
+    /// A user that has lost the right to write since the dump could go on changing what it owns.
+    private static let disownFormerWriters = """
+        FOR item IN SELECT rolname FROM jsonb_to_recordset(header -> 'writers') AS w (name name) JOIN pg_authid ON rolname = name
+          WHERE rolname IN (SELECT name FROM \(Self.roles)) AND NOT pg_has_role(rolname, '\(Role.owner)', 'MEMBER')
+        LOOP EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.rolname); END LOOP;
+        """
 
     private var applyAttributes: String {
         """
