@@ -1,3 +1,4 @@
+import Cache
 import Catalog
 import Formats
 import NodeCore
@@ -89,6 +90,44 @@ import Testing
         #expect(self.write(at: leader, client: 2) == "+OK\r\n")
         self.cluster.onTheWay = { $1 }
         #expect(self.cluster.run(.seconds(5)) { self.cluster.voters(leader).count == 2 })
+    }
+
+    @Test func aSpareThatIsBehindGetsNoVoteThatCommitsWouldNeed() {
+        self.start(.consensus)
+        self.cluster.join(4, by: 1, as: .spare)
+        self.cluster.run(.seconds(2))
+        let leader = self.cluster.leaders()[0]
+        self.cluster.onTheWay = { from, message in
+            if from == 4, case .replica(let said) = message, said.group == .default { return nil }
+            return message
+        }
+        for _ in 0..<14 {
+            self.cluster.submit(leader, set: "k", String(repeating: "x", count: 200_000), client: 1)
+            self.cluster.run(.milliseconds(20))
+        }
+        self.cluster.stop(leader % 3 + 1)
+        self.cluster.run(.seconds(1))
+        #expect(self.cluster.change(.drain(NodeID(4), false), by: leader) == nil)
+        self.cluster.run(.seconds(1))
+        #expect(self.write(at: leader, client: 2) == "+OK\r\n")
+        self.cluster.onTheWay = { $1 }
+        #expect(self.cluster.run(.seconds(5)) { self.cluster.voters(leader).count == 4 })
+    }
+
+    @Test(arguments: [Strategy.inSync, .primaryBackup]) func aPrimaryThatWaitsForACopyGetsOne(strategy: Strategy) {
+        self.start(.consensus)
+        var wish = SpaceTable.Wish(name: "pair", kind: .cache, members: Array(self.cluster.founders[..<2]))
+        (wish.isPlaced, wish.minCopies, wish.strategy) = (true, 2, strategy)
+        self.cluster.submit(.write, 3, CatalogCommand.create(wish).encoded(), 100, to: .system)
+        self.cluster.run(.seconds(1))
+        let pair = self.cluster.cores[3]!.spaces.last!.group.id
+        let primary = self.cluster.leaders(pair)[0]
+        self.cluster.stop(primary)
+        self.cluster.run(.seconds(1))
+        #expect(self.cluster.change(.remove(NodeID(primary)), by: 3) == nil)
+        self.cluster.run(.seconds(5))
+        self.cluster.submit(.write, 3, CommandCoding.encode(.set, [[1], [2]]), 1, to: pair)
+        #expect(self.cluster.run(.seconds(2)) { self.cluster.replies[1] == ["+OK\r\n"] })
     }
 
     @Test func theDefaultMinCopiesFollowsTheNodes() {

@@ -17,6 +17,8 @@ package import Replication
 package final class MemberChanger: CorePart {
     /// So many entries may a learner be behind when it is made a voter.
     private static let promotionLag: LogIndex = 100
+    /// Of committed entries, for a voter on which commits will depend.
+    private static let maxLagBytes = 1 << 20
 
     private let proof: DiskProof
     private let contents: ContentsWatch
@@ -59,8 +61,10 @@ package final class MemberChanger: CorePart {
                 !group.replica.isIncomplete(member), self.contents.mayVoteByContents(member.node, in: group.id)
             else { continue }
             if old == nil, predecessor == nil, self.handsOverFirst(group) { return self.standDown(in: group) }
+            let voters = membership.voters.filter { $0 != old && $0 != predecessor } + [member]
+            guard self.canCommit(voters, in: group) else { continue }
             self.change(
-                group, voters: membership.voters.filter { $0 != old && $0 != predecessor } + [member],
+                group, voters: voters,
                 learners: membership.learners.filter { $0 != member } + (predecessor.map { [$0] } ?? []),
                 .promoted(group.id, member, old: old ?? predecessor))
             return
@@ -270,10 +274,8 @@ extension MemberChanger {
         let membership = group.replica.membership
         let wishes = self.table.wishes(for: group)
         if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: wishes) }) {
-            // A change that the remaining voters cannot commit would stop the group, and could not be undone.
             let remaining = membership.voters.filter { $0 != member }
-            let present = remaining.count { $0 == self.configuration.me || self.keepsUp($0, in: group) }
-            guard 2 * present > remaining.count, !group.machine.needs(member) else { return }
+            guard self.canCommit(remaining, in: group), !group.machine.needs(member) else { return }
             guard member != self.configuration.me else { return self.standDown(in: group) }
             self.change(
                 group, voters: remaining, learners: membership.learners + [member],
@@ -288,9 +290,16 @@ extension MemberChanger {
         }
     }
 
+    /// A change that the new voters cannot commit would stop the group, and could not be undone.
+    private func canCommit(_ voters: [MemberID], in group: Group) -> Bool {
+        2 * voters.count { $0 == self.configuration.me || self.keepsUp($0, in: group) } > voters.count
+    }
+
     /// How far a member's log goes is unknown until it has acknowledged something.
     private func keepsUp(_ member: MemberID, in group: Group) -> Bool {
-        !self.roster.isGone(member) && group.replica.matchIndex(of: member) > 0 && !group.replica.isBehind(member)
+        let (match, commit) = (group.replica.matchIndex(of: member), group.replica.commitIndex)
+        let lag = group.replica.estimatedBytes(after: match) - group.replica.estimatedBytes(after: commit)
+        return !self.roster.isGone(member) && match > 0 && !group.replica.isBehind(member) && lag <= Self.maxLagBytes
     }
 
     /// This leader is not to count: it hands over, and not to one that is to go as well.

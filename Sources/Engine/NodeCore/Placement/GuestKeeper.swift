@@ -95,6 +95,11 @@ package final class GuestKeeper: CorePart {
             for node in guest.placement.holders where node != self.configuration.me.node {
                 self.roster.send(.seek, of: guest.id, to: node)
             }
+            // Below `min-copies`, a new primary takes no guests until it has this very copy.
+            let primary = self.catalog.records.ofAppointed(guest.id)?.primary?.member.node
+            if let primary, primary != self.configuration.me.node, self.proof.identity.isProven {
+                _ = self.offerCopy(of: guest, to: primary)
+            }
         }
         guest.askedAt = self.now
     }
