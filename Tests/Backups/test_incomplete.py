@@ -20,6 +20,18 @@ def incomplete(kintsugi, target):
     return made
 
 
+@pytest.mark.long
+def test_a_backup_of_less_than_the_schedule_saves_is_not_the_last_good_one(tmp_path):
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        for name in ["orders", "pages"]:
+            kintsugi("space", "create", name)
+        kintsugi("backup", "schedule", tmp_path / "scheduled", "--every", "1h", "--exclude", "pages")
+        eventually("a backup", lambda: kintsugi.status()["last_good"])
+        for excluded, last_good in [("orders", "scheduled"), ("pages", "manual")]:
+            kintsugi("backup", "create", tmp_path / "manual", "--exclude", excluded)
+            assert kintsugi.status()["last_good"]["target"] == str(tmp_path / last_good)
+
+
 def test_a_new_clusters_empty_backup_is_not_restored_unasked(tmp_path):
     with one_node(tmp_path / "old", PORT) as old:
         redis.Redis(HOST, PORT + 1).set("order", 1)

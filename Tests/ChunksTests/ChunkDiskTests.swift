@@ -72,6 +72,23 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         }
     }
 
+    @Test func repeatedFailuresAreAFaultThatEndsWithoutAnotherChunk() async throws {
+        try await withDirectory { directory in
+            let failing = try disk(directory)
+            defer { failing.close() }
+            func hasFault() -> Bool { if case .some = failing.writeFault { true } else { false } }
+            try FileManager.default.removeItem(atPath: directory)
+            try Data().write(to: URL(fileURLWithPath: directory))
+            for isRepeated in [false, true] {
+                #expect(await failing.write(Contents(0, count: 5000)) == false)
+                #expect(hasFault() == isRepeated)
+            }
+            try FileManager.default.removeItem(atPath: directory)
+            for _ in 0..<400 where hasFault() { try await Task.sleep(for: .milliseconds(50)) }
+            #expect(!hasFault())
+        }
+    }
+
     /// As `recover` leaves them.
     @Test func ofTwoCopiesTheGoodOneIsKept() async throws {
         try await withDirectory { directory in

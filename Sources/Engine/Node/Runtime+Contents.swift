@@ -1,9 +1,21 @@
+import Catalog
+import Formats
 import NodeCore
 import Replication
 
 /// Connects the core with the service that keeps the chunks of files.
 extension Runtime {
     var contentsView: ContentsView { self.core.contents.contentsView }
+
+    var contentsFault: DiskHealth.Fault? {
+        self.contents?.writeFault.map { $0 == .readOnly ? .readOnly : .inputOutput }
+    }
+
+    func bookContentsFault() {
+        self.core.book.repairedAll(.diskReadOnly)
+        self.core.book.repairedAll(.diskError)
+        if let fault = self.contentsFault { self.core.book.damaged(fault == .readOnly ? .diskReadOnly : .diskError) }
+    }
 
     func appliedState(of group: GroupID) -> (any StateMachine)? { self.core.appliedState(of: group) }
 

@@ -68,6 +68,7 @@ extension Runtime {
         self.begin()
         if self.hasServed { self.core.disks.checkedFreeSpace(isExhausted: isFull) }
         self.core.disks.room = room
+        self.bookContentsFault()
         self.scheduleTurn()
     }
 

@@ -1,5 +1,6 @@
 package import AdminAPI
 package import Archiving
+package import Formats
 package import Journal
 package import Listening
 package import Logging
@@ -181,6 +182,8 @@ package struct QuarantinedWrites: Sendable {
 package protocol ContentStore: ScrubbedFiles {
     /// How many of its files were deleted while the node was stopped.
     var filesMissingAtStart: Int { get }
+    /// Why its writes keep failing, unless for lack of room.
+    var writeFault: JournalFault? { get }
     /// The core wants the store to compare what it holds with what the spaces name.
     func spacesChanged()
     /// One of its spaces has applied entries, or has a state again.

@@ -1,6 +1,6 @@
 import CKintsugi
 package import Files
-import Formats
+package import Formats
 import Glibc
 import Journal
 import Platform
@@ -88,6 +88,7 @@ package final class ChunkDisk: Sendable {
         /// Index entries that are gone; their holes are still to be made.
         var removed: [Place] = []
         var isClosing = false
+        var health = WriteHealth()
         /// Grows with each change of the index.
         /// Damage counts for all spaces.
         var changes: UInt64 = 0
@@ -124,6 +125,7 @@ package final class ChunkDisk: Sendable {
     private static let pieceBytes = 256 << 10
     /// A piece waits for the journal no longer than this: a disk that is always busy with it takes chunks all the same.
     private static let patience = 20
+    private static let probeInterval = Nanoseconds.seconds(2)
 
     /// - Parameters:
     ///   - key: of the cluster's hashes.
@@ -186,6 +188,7 @@ package final class ChunkDisk: Sendable {
         self.state.withLock { ($0.index[group]?.count ?? 0, $0.bytes[group] ?? 0) }
     }
 
+    package var writeFault: JournalFault? { self.state.withLock { $0.health.fault } }
     var room: DiskRoom { self.measure() }
 
     /// Nil while the segments are still being looked through.
@@ -280,7 +283,7 @@ package final class ChunkDisk: Sendable {
         defer { buffer.deallocate() }
         var open: Segment?
         while true {
-            self.signal.wait()
+            self.awaitWork()
             var isClosing = false
             while true {
                 let (jobs, removed) = self.state.withLock { state in
@@ -304,6 +307,31 @@ package final class ChunkDisk: Sendable {
                 if let open { self.seal(open) }
                 return
             }
+        }
+    }
+
+    /// A disk that has failed is tried meanwhile, because no further chunk may come to show how it is.
+    private func awaitWork() {
+        while self.state.withLock({ $0.health.isInDoubt }) {
+            if self.signal.wait(atMost: Self.probeInterval) { return }
+            let failure = self.probe()
+            self.state.withLock { $0.health.note(failure) }
+        }
+        self.signal.wait()
+    }
+
+    private func probe() -> FileError? {
+        let path = self.directory + "/probe"
+        do throws(FileError) {
+            try Files.makeDirectory(self.directory)
+            let fd = try Files.open(path, O_WRONLY | O_CREAT | O_TRUNC)
+            defer { Glibc.close(fd) }
+            unlink(path)
+            try Files.write(fd, [UInt8](repeating: 0, count: ChunkFormat.alignment), at: 0, path: path)
+            try Files.sync(fd, path: path)
+            return nil
+        } catch {
+            return error
         }
     }
 
@@ -353,6 +381,7 @@ package final class ChunkDisk: Sendable {
             } catch {
                 failure = error
             }
+            self.state.withLock { [failure] in $0.health.note(failure) }
             if let failure {
                 // After a failed sync nobody knows what the disk has of the segment's end: nothing more goes there.
                 if let segment = open { self.seal(segment) }

@@ -1,4 +1,5 @@
 package import Files
+package import Formats
 import Journal
 import Logging
 import NIOCore
@@ -22,6 +23,7 @@ struct DamagedCopy: Hashable, Sendable {
 /// here is to look for damage where nobody reads, and to keep account.
 extension ChunkStore: ScrubbedFiles {
     package var filesMissingAtStart: Int { self.disk.missingAtStart }
+    package var writeFault: JournalFault? { self.disk.writeFault }
 
     package var atRest: [(file: UInt32, bytes: Int)] { self.disk.atRest }
 

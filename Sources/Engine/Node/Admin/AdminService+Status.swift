@@ -70,7 +70,7 @@ extension AdminService {
     /// A disk without free space counts as full, although the journal may still have preallocated room.
     private var diskFault: DiskHealth.Fault? {
         self.core.contents.contentsProgress.isDiskFull
-            ? .full : self.core.disks.disk.fault ?? (self.core.disks.lacksFreeSpace ? .full : nil)
+            ? .full : self.core.disks.disk.fault ?? (self.core.disks.lacksFreeSpace ? .full : self.node.contentsFault)
     }
 
     /// This node's, in a word.

@@ -52,7 +52,9 @@ struct BackupCommand: ParsableCommand {
             Interruption.deferFirst()
             let manifest = try withBackupProgress { try job.run(progress: $0) }
             // A backup of some spaces must not silence the alert for an old backup.
-            if manifest.shortfall == nil, self.spaces.space.isEmpty { Self.record(manifest, in: destination, cluster) }
+            if manifest.shortfall == nil, self.spaces.covers(status.schedule) {
+                Self.record(manifest, in: destination, cluster)
+            }
             var summary = Summary(manifest)
             summary.error = manifest.shortfall.map { Summary.Failure(code: 1, message: "\($0).") }
             let protection = destination.key == nil ? "not encrypted" : "encrypted"

@@ -74,6 +74,14 @@ struct BackupSpaces: ParsableArguments {
     @Option(help: ArgumentHelp("Leave out this space. May be repeated.", valueName: "name")) var exclude: [String] = []
 
     var selection: SpaceSelection { SpaceSelection(only: self.space, excluded: self.exclude) }
+
+    /// Whether it leaves out only what the schedule does. Without a schedule, exclusions define the regular backup.
+    func covers(_ schedule: BackupStatus.Schedule?) -> Bool {
+        guard self.space.isEmpty else { return false }
+        guard let schedule else { return true }
+        let (only, excluded) = (schedule.spaces ?? [], schedule.exclude ?? [])
+        return self.exclude.allSatisfy { excluded.contains($0) || !only.isEmpty && !only.contains($0) }
+    }
 }
 
 struct BackupPeriods: ParsableArguments {
