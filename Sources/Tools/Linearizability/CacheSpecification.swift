@@ -70,9 +70,11 @@ package struct CacheState: Hashable, Sendable {
 
 /// A key of a cache that behaves as Redis's strings do.
 package struct CacheSpecification: SequentialSpecification {
-    /// Of a key that is only appended to and read: the longest value that was read.
     package struct Foreknowledge {
+        /// Of a key that is only appended to and read: the longest value that was read.
         fileprivate var longestRead: [UInt8]?
+        /// Of a key that is only counted up and read: the values that increments returned.
+        fileprivate var sums: Set<[UInt8]> = []
     }
 
     package init() {}
@@ -187,14 +189,24 @@ package struct CacheSpecification: SequentialSpecification {
                     longest = bytes
                 }
             case .set, .setExpiring, .setIfAbsent, .getSet, .getDelete, .increment, .delete, .compareAndSet:
-                return Foreknowledge(longestRead: nil)
+                return Foreknowledge(sums: Self.sums(of: operations))
             }
         }
         return Foreknowledge(longestRead: longest)
     }
 
-    /// A value that is only appended to is a beginning of all later ones.
-    package func mayPass(through state: CacheState, _ foreknowledge: Foreknowledge) -> Bool {
+    private static func sums(of operations: [TimedOperation<CacheCommand, CacheReply>]) -> Set<[UInt8]> {
+        var sums: Set<[UInt8]> = []
+        for operation in operations where operation.command != .get {
+            guard operation.command == .increment(1) else { return [] }
+            if case .number(let sum)? = operation.completion?.reply { sums.insert(Array("\(sum)".utf8)) }
+        }
+        return sums
+    }
+
+    /// A value that is only appended to is a beginning of all later ones. A counter reaches each value once.
+    package func mayPass(through state: CacheState, isOpen: Bool, _ foreknowledge: Foreknowledge) -> Bool {
+        if isOpen, let value = state.possible[0], foreknowledge.sums.contains(value.bytes) { return false }
         guard let longest = foreknowledge.longestRead else { return true }
         return state.possible.allSatisfy { Self.haveEqualBeginnings($0?.bytes ?? [], longest) }
     }

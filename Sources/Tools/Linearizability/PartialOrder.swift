@@ -33,7 +33,7 @@ struct PartialOrder {
         var isReturn: Bool
     }
 
-    enum Number {
+    enum Number: Equatable {
         case completed(Int)
         case open(Int)
     }

@@ -26,7 +26,8 @@ package struct SearchLimits: Sendable {
 /// 2. no open operation comes directly before an overwrite: without it the order would be right as well, and have
 ///    fewer;
 /// 3. of two open operations with equal commands that could both come next, the later one does not if its connection
-///    has no write after it: exchanging them, or taking the earlier one in its stead, is right too.
+///    has no write after it, or if it would shut out the earlier one: exchanging them, or taking the earlier one in its
+///    stead, is right too.
 ///
 /// Of a register (`RegisterAccess`), besides,
 ///
@@ -246,10 +247,11 @@ struct Search<Specification: SequentialSpecification> {
     }
 
     private func hasEarlierTwin(_ number: Int) -> Bool {
-        guard self.order.writesAfterOpen[number].isEmpty else { return false }
+        let isLast = self.order.writesAfterOpen[number].isEmpty
         var twin = self.order.twinOfOpen[number]
         while twin >= 0 {
-            if !self.placedOpen[twin], self.connectionAllows(open: twin) { return true }
+            let mayStandIn = isLast || self.order.writesAfterOpen[twin].contains(.open(number))
+            if mayStandIn, !self.placedOpen[twin], self.connectionAllows(open: twin) { return true }
             twin = self.order.twinOfOpen[twin]
         }
         return false
@@ -268,7 +270,8 @@ struct Search<Specification: SequentialSpecification> {
         guard
             let next = self.specification.apply(
                 operation.command, reply: operation.completion?.reply, to: self.state),
-            self.specification.mayPass(through: next, self.foreknowledge), self.register?.mayPlace(at) ?? true
+            self.specification.mayPass(through: next, isOpen: operation.completion == nil, self.foreknowledge),
+            self.register?.mayPlace(at) ?? true
         else { return false }
         let frame = Frame(
             number: number, state: self.state, wasOpen: self.isOpenLast, end: self.end,

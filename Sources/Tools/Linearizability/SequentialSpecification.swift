@@ -34,7 +34,8 @@ package protocol SequentialSpecification: Sendable {
     func foreknowledge(of operations: [TimedOperation<Command, Reply>]) -> Foreknowledge
 
     /// False only where no right order passes through this state. `true` is always right.
-    func mayPass(through state: State, _ foreknowledge: Foreknowledge) -> Bool
+    /// - Parameter isOpen: an operation without a reply has led to it.
+    func mayPass(through state: State, isOpen: Bool, _ foreknowledge: Foreknowledge) -> Bool
 
     func describe(_ command: Command) -> String
     func describe(_ reply: Reply) -> String
@@ -48,7 +49,7 @@ extension SequentialSpecification {
     package func isOverwrite(_ command: Command, isReplyKnown: Bool) -> Bool { false }
     package func registerAccesses(_ operations: [TimedOperation<Command, Reply>]) -> [RegisterAccess]? { nil }
     package func size(of state: State) -> Int { MemoryLayout<State>.stride }
-    package func mayPass(through state: State, _ foreknowledge: Foreknowledge) -> Bool { true }
+    package func mayPass(through state: State, isOpen: Bool, _ foreknowledge: Foreknowledge) -> Bool { true }
     package func describe(_ command: Command) -> String { "\(command)" }
     package func describe(_ reply: Reply) -> String { "\(reply)" }
     package func describe(_ state: State) -> String { "\(state)" }
