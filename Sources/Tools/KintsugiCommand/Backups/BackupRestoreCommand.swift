@@ -103,8 +103,7 @@ extension BackupCommand {
             let archived = archives.filter { own?.includes($0.name) == true }.flatMap(\.namedSpaces)
             return choice.sources.contains { source in
                 let spaces = archived.filter { $0.name == source.space.definition.name }
-                let started = WallTime(nanoseconds: UInt64(source.started) * 1_000_000_000)
-                return spaces.flatMap(\.periods).contains { $0.upperBound >= started }
+                return spaces.flatMap(\.periods).contains { $0.upperBound.milliseconds / 1000 >= source.started }
             }
         }
 
