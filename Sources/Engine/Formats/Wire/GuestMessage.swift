@@ -65,7 +65,9 @@ extension GuestMessage.Body {
             out.append(contentsOf: bytes)
         case .disk(let level):
             let room = level.room
-            let flags: UInt64 = (level.isFailing ? 1 : 0) | (level.isSlow ? 2 : 0)
+            var flags: UInt64 = level.isFailing ? 1 : 0
+            if level.isSlow { flags |= 2 }
+            if level.hasFailed { flags |= 4 }
             put(11, UInt64(room.free), UInt64(room.total), UInt64(room.margin), flags)
         case .askContents(let ticket, let catalog): put(60, ticket, catalog)
         case .hasContents(let ticket): put(61, ticket)
@@ -94,7 +96,8 @@ extension GuestMessage.Body {
             let room = try DiskRoom(
                 free: Int(clamping: field()), total: Int(clamping: field()), wantedMargin: Int(clamping: field()))
             let flags = try field()
-            self = .disk(DiskLevel(room: room, isFailing: flags & 1 != 0, isSlow: flags & 2 != 0))
+            func has(_ flag: UInt64) -> Bool { flags & flag != 0 }
+            self = .disk(DiskLevel(room: room, isFailing: has(1), isSlow: has(2), hasFailed: has(4)))
         case 60: self = try .askContents(ticket: field(), catalog: field())
         case 61: self = try .hasContents(ticket: field())
         default: throw MalformedBytes("a guest's message of unknown kind")

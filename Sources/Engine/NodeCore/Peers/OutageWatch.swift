@@ -121,6 +121,7 @@ package final class OutageWatch: CorePart {
             return absent(from: entrance.id)
                 + voters(of: entrance.id).map(\.node).filter { self.disks.diskLevel(of: $0).isFailing }
         }
+        if let unable = self.writersLacking(in: entrance.id) { return unable }
         guard let leader else { return [] }
         if let command = copy?.halt?.command, let subject = self.catalog.crashes[command],
             subject.testimony(of: leader) != nil
@@ -132,6 +133,25 @@ package final class OutageWatch: CorePart {
         let isLost = self.roster.place(ofPeer: leader).map { self.roster.peers[$0].isUnreachable } == true
         return isLost || copy?.suspected.contains { $0.node == leader && $0.term == entrance.servedBy?.term } == true
             ? [leader] : nil
+    }
+
+    /// The copies that cannot write, if failed disks leave too few that can. Every node must see this for itself, because
+    /// the verdict takes one node's word that a space is served.
+    private func writersLacking(in id: GroupID) -> [NodeID]? {
+        guard
+            !self.disks.disk.isWell
+                || self.roster.peers.indices.contains(where: { self.roster.peers[$0].disk?.hasFailed == true })
+        else { return nil }
+        func hasFailed(_ member: MemberID) -> Bool { self.disks.diskLevel(of: member.node).hasFailed }
+        func writes(_ member: MemberID) -> Bool { self.roster.reaches(member) && !hasFailed(member) }
+        let record = self.catalog.records.ofAppointed(id)
+        let copies = record?.counting ?? self.table.members(of: id).voters
+        let unable = copies.filter { !writes($0) }
+        // An in-sync set waits for each of its copies, until the catalog has taken that one out.
+        let deciders = self.table.members(of: record == nil ? id : .system)
+        guard !unable.isEmpty, (copies + deciders.voters).contains(where: hasFailed) else { return nil }
+        let hasEnough = copies.count - unable.count >= (record?.minCopies ?? 0)
+        return hasEnough && Quorum.decides(deciders, writes) ? nil : unable.map(\.node)
     }
 
     /// A follower's closed log is no outage while the leader's takes writes.

@@ -133,7 +133,9 @@ package final class DiskWatch: CorePart {
     private static let ticksBetweenDiskLevels: UInt64 = 64
 
     private var ownDiskLevel: DiskLevel {
-        DiskLevel(room: self.room, isFailing: !self.disk.isWell || self.lacksFreeSpace, isSlow: self.slowDisk.isSlow)
+        DiskLevel(
+            room: self.room, isFailing: !self.disk.isWell || self.lacksFreeSpace, isSlow: self.slowDisk.isSlow,
+            hasFailed: !self.disk.isWell)
     }
 
     /// Of a node that has not told it, as one of an earlier release does not, its last report to the catalog counts.
@@ -159,7 +161,7 @@ package final class DiskWatch: CorePart {
 
     func tellDiskLevel(to peer: Peer) {
         guard var level = self.toldDiskLevel, peer.version >= Feature.diskLevels.version else { return }
-        if peer.version < Feature.slowDisks.version { level.isSlow = false }
+        if peer.version < Feature.slowDisks.version { (level.isSlow, level.hasFailed) = (false, false) }
         self.roster.send(.disk(level), of: .system, to: peer.member.node)
     }
 
