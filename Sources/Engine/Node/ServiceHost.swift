@@ -78,6 +78,8 @@ package struct ServiceHost {
 
     package func redisAddress(of node: NodeID) -> (host: String, port: Int)? { self.node.redisAddress(of: node) }
 
+    package func rollbacks(of group: GroupID) -> Int { self.node.core.desk.rollbacks[group] ?? 0 }
+
     // MARK: Exports
 
     package func hasCopy(of space: GroupID) -> Bool { self.node.core.answersFromCopy(space) }

@@ -10,4 +10,6 @@ package protocol HostedState: AnyObject {
     var summaryVersion: UInt64 { get }
     /// Keys, or what it has in their place.
     var count: Int { get }
+    /// The log has gone back while this command was under way. The indexes that it names may now be those of other entries.
+    func forgetIndexes(in command: UnsafeMutableRawBufferPointer)
 }

@@ -44,6 +44,8 @@ final class ClientState {
     private(set) var watched: [WatchedKey: WatchMark] = [:]
     private(set) var watchedBytes = 0
     var watchRequests = WatchRequests()
+    /// `RedisBackend.rollbacks` before the first of the keys was watched.
+    var rollbacksAtWatch: Int?
 
     /// A key that is watched already keeps its mark.
     func watch(_ key: [UInt8], from mark: WatchMark) {

@@ -49,6 +49,8 @@ package protocol RedisBackend: AnyObject {
     func memory(of space: GroupID) -> (use: MemoryUse, reserved: Int)?
     /// Every node knows quotas, eviction and `WatchMark.wasAbsent`.
     var supportsEviction: Bool { get }
+    /// Changes when the space may have lost writes that this node's clients have seen.
+    func rollbacks(of space: GroupID) -> Int
 
     /// Every node knows it.
     func supports(_ feature: Feature) -> Bool
@@ -161,4 +163,5 @@ extension RedisBackend {
     package func command(ordering change: [UInt8], in space: GroupID, isRepeatable: Bool) -> [UInt8]? { nil }
     package func spreadDefinitions(of space: GroupID, _ completion: @escaping ([String]) -> Void) { completion([]) }
     package func shards(of space: GroupID) -> ShardMap? { nil }
+    package func rollbacks(of space: GroupID) -> Int { 0 }
 }

@@ -174,12 +174,17 @@ extension RedisConnection {
             self.state.watchRequests.refuse()
             return self.answer { $0.error("ERR too many keys are watched") }
         }
+        if self.state.watched.isEmpty { self.state.rollbacksAtWatch = self.server.backend?.rollbacks(of: self.space) }
         self.state.watchRequests.begin(keys)
         self.submit(spec, arguments, purpose: .watch)
     }
 
     /// EXEC as one request; see `Transactions.swift` of the cache.
     func execute(_ transaction: ClientState.Transaction) {
+        if !self.state.watched.isEmpty, self.state.rollbacksAtWatch != self.server.backend?.rollbacks(of: self.space) {
+            self.state.unwatch()
+            return self.answer { $0.nullArray() }
+        }
         var operations: [[UInt8]] = []
         for case .operation(let operation) in transaction.commands { operations.append(operation) }
         if operations.isEmpty, self.state.watched.isEmpty {

@@ -74,6 +74,7 @@ extension RedisFrontEnd: RedisBackend {
     }
 
     var supportsEviction: Bool { self.node.supports(.eviction) }
+    func rollbacks(of space: GroupID) -> Int { self.groups(of: space).reduce(0) { $0 + self.node.rollbacks(of: $1) } }
 
     func supports(_ feature: Feature) -> Bool { self.node.supports(feature) }
     var highestNumber: UInt32 { self.node.highestNumber }

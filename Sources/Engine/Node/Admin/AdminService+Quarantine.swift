@@ -63,7 +63,8 @@ extension AdminService {
             let batch = "\(id) of \(timestamp(entries.first?.time ?? WallTime(nanoseconds: 0)))"
             let writes = QuarantinedWrites(
                 commands: self.core.tails.lostWrites(of: item, in: entries).map(\.command.bytes), group: item.group,
-                space: self.node.name(of: item.group), after: item.after, batch: batch, isDryRun: isDryRun)
+                space: self.node.name(of: item.group), after: self.core.tails.lastIndex(before: item, of: entries),
+                batch: batch, isDryRun: isDryRun)
             service.replay(writes) { result in
                 switch result {
                 case .failure(let refusal): completion(.failure(AdminError(refusal)))

@@ -47,4 +47,9 @@ extension TermHistory {
         guard let first = self.beginnings.first, first.term.era > term.era else { return false }
         return first.after == 0 || self.beginnings.count == Self.kept
     }
+
+    /// The lowest index after which a later leader may have begun. `space recover` can go back any distance.
+    func shortestLog(after term: Term) -> LogIndex? {
+        self.startedEmpty(after: term) ? 0 : self.beginnings.filter { $0.term > term }.map(\.after).min()
+    }
 }

@@ -225,6 +225,7 @@ package final class GuestKeeper: CorePart {
 
     /// Does for this node's clients what applying the stretch would have done.
     private func take(_ report: Report, at guest: Guest) {
+        if self.mayHaveGoneBack(guest, by: report) { self.desk.noteRollback(at: guest) }
         guest.heard = report.end
         // The ending of a later stream than this node's shows that one before it is missing: `takeUpStream` sees to that.
         for ending in report.endings where ending.stream.run <= guest.origin.run {
@@ -247,6 +248,13 @@ package final class GuestKeeper: CorePart {
             self.desk.give(notice.bytes, of: guest.id, for: isOwn ? guest.origin.client(ofNext: notice.after + 1) : 0)
         }
         self.deliver(report.stream, through: .max, at: guest)
+    }
+
+    /// A guest has no log to compare, so each change of leader counts that can lose entries.
+    private func mayHaveGoneBack(_ guest: Guest, by report: Report) -> Bool {
+        guard guest.heard.index > 0, report.end.term != guest.heard.term else { return false }
+        return report.end.term.era != guest.heard.term.era || !report.endings.isEmpty
+            || self.catalog.records[guest.id]?.strategy.fateOfTail == .quarantined
     }
 
     private func deliver(_ stream: Report.Stream, through last: UInt64, at guest: Guest) {

@@ -19,7 +19,7 @@ struct AdmissionQueue {
     struct Request {
         let client: ClientID
         let lane: Lane
-        let command: [UInt8]
+        var command: [UInt8]
         let deadline: Instant
     }
 
@@ -64,6 +64,12 @@ struct AdmissionQueue {
         self.order[at].clients.remove(at: self.order[at].clients.firstIndex(of: client)!)
         if self.order[at].clients.isEmpty { self.order.remove(at: at) }
         return true
+    }
+
+    mutating func amend(for group: GroupID, _ change: (UnsafeMutableRawBufferPointer) -> Void) {
+        for (lane, clients) in self.order where lane.group == group && lane.kind != .wait {
+            for client in clients { self.requests[client]?.command.withUnsafeMutableBytes { change($0) } }
+        }
     }
 
     private func position(of lane: Lane) -> Int? { self.order.firstIndex { $0.lane == lane } }

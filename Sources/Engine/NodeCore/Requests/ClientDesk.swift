@@ -1,7 +1,7 @@
 import Catalog
 import DequeModule
 import Formats
-import Replication
+package import Replication
 
 /// Requests of clients. Commands of one connection take effect in the order sent: a read waits until the connection's
 /// earlier writes are applied, a write until its earlier reads are answered; a run of either kind goes at full speed.
@@ -14,6 +14,8 @@ package final class ClientDesk: CorePart {
     var admission: AdmissionQueue
     private(set) var clients = ClientRequests()
     private var waits = Waits()
+    /// How often each cache's log may have lost entries that this node's clients have seen.
+    package private(set) var rollbacks: [GroupID: Int] = [:]
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, service: ServiceWatch) {
         (self.book, self.proof, self.service) = (book, proof, service)
@@ -32,6 +34,18 @@ package final class ClientDesk: CorePart {
             self.clients.hold(kind, command, from: client, for: id)
             if kind == .write { self.release(client) }
         }
+    }
+
+    /// To be called before any command can enter the new log, which uses the lost indexes again:
+    ///
+    /// 1. A client watches a key at index 140. The next primary's log ends at 100.
+    /// 2. Another client writes the key at 102. By its index, that write came before the watch.
+    func noteRollback(at group: Entrance) {
+        guard let state = group.machine as? any HostedState else { return }
+        self.rollbacks[group.id, default: 0] += 1
+        group.origin.amend { state.forgetIndexes(in: $0) }
+        self.clients.amendHeld(for: group.id) { state.forgetIndexes(in: $0) }
+        self.admission.amend(for: group.id) { state.forgetIndexes(in: $0) }
     }
 
     /// The client is gone. What was admitted still takes effect; nobody wants the replies.

@@ -72,6 +72,10 @@ struct ClientRequests {
         return slot
     }
 
+    func amendHeld(for group: GroupID, _ change: (UnsafeMutableRawBufferPointer) -> Void) {
+        for client in self.clients.values { client.held.amend(for: group, change) }
+    }
+
     /// O(clients).
     var areHeldCounted: Bool {
         self.held == self.clients.values.reduce((0, 0)) { ($0.0 + $1.held.count, $0.1 + $1.held.byteCount) }
@@ -159,6 +163,16 @@ struct HeldRequests {
             }
         }
         return areQuick ? at : nil
+    }
+
+    mutating func amend(for group: GroupID, _ change: (UnsafeMutableRawBufferPointer) -> Void) {
+        var offset = self.start
+        for request in self.requests {
+            let range = offset..<offset + request.count
+            offset = range.upperBound
+            guard request.group == group, request.kind != .wait else { continue }
+            self.bytes.withUnsafeMutableBytes { change(UnsafeMutableRawBufferPointer(rebasing: $0[range])) }
+        }
     }
 
     mutating func removeFirst() -> (kind: RequestKind, command: [UInt8])? {

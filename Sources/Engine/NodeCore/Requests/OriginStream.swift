@@ -6,7 +6,7 @@ import Replication
 /// it again, in order and unchanged, to whoever leads next.
 ///
 /// A sequence that has left this node is never skipped: a gap would stop the stream for ever. Nor does it change its content,
-/// but once: where its client was told that the outcome is unknown it becomes void.
+/// except after a rollback (`amend`), and where its client was told that the outcome is unknown: it then becomes void.
 ///
 /// 1. B is cut off. Its client writes OLD, and is told after 5 s that nobody knows whether that took effect.
 /// 2. Somebody else writes NEW, which is acknowledged.
@@ -318,6 +318,18 @@ struct OriginStream {
         }
         self.unsent = 0
         self.sentReplyBytes = 0
+    }
+
+    /// Changes the commands without an outcome in place. O(commands).
+    mutating func amend(_ change: (UnsafeMutableRawBufferPointer) -> Void) {
+        func walk(_ commands: UnsafeMutableRawBufferPointer) {
+            var cursor = ByteCursor(UnsafeRawBufferPointer(commands))
+            while let command = CommandsPayload.nextCommand(&cursor) {
+                change(UnsafeMutableRawBufferPointer(mutating: command))
+            }
+        }
+        for at in self.blocks.indices { self.blocks[at].commands.withUnsafeMutableBytes { walk($0) } }
+        self.building.withUnsafeMutableBytes { walk($0) }
     }
 
     /// A void command for each sequence of the block.

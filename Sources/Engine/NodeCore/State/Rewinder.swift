@@ -95,6 +95,7 @@ package final class Rewinder: CorePart {
 
     /// Nothing after `index` ever was.
     private func goBack(_ group: Group, to index: LogIndex) {
+        self.tails.noteRollback(of: group)
         group.noticedIndex = min(group.noticedIndex, index)
         group.lastEffectiveIndex = min(group.lastEffectiveIndex, index)
         group.lastTimeIndex = min(group.lastTimeIndex, index)

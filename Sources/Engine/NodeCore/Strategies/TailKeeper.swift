@@ -210,6 +210,12 @@ package final class TailKeeper: CorePart {
 
     package func tail(_ number: UInt64) -> TailLedger.Item? { self.catalog.tails[number: number] }
 
+    /// All that was written since the item's entries has a higher index than this.
+    package func lastIndex(before item: TailLedger.Item, of entries: [Quarantine.Record]) -> LogIndex {
+        let term = max(item.term, entries.first?.term ?? 0)
+        return min(item.after, self.catalog.records[item.group]?.history.shortestLog(after: term) ?? .max)
+    }
+
     /// The writes among a file's entries that were acknowledged, or may have been, and are lost.
     package func lostWrites(
         of item: TailLedger.Item, in entries: [Quarantine.Record]
@@ -250,6 +256,8 @@ package final class TailKeeper: CorePart {
         let session = group.sessions.index(of: self.configuration.me.node, run: group.origin.run)
         self.endStream(of: group, applied: session.map { group.sessions[$0].lastSequence }, before: position.term)
     }
+
+    func noteRollback(of group: Group) { if group.hasClients { self.desk.noteRollback(at: group) } }
 
     /// - Parameter applied: the last command of this node's stream that the next leader has; nil: not even its beginning.
     func endStream(of group: Entrance, applied: UInt64?, before term: Term) {

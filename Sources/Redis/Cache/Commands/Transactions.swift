@@ -72,6 +72,19 @@ extension CacheMachine {
         reply.bytes.insert(contentsOf: letters, at: reply.bytes.count - 2)
     }
 
+    /// A transaction's keys then count as changed if they were ever written.
+    package func forgetIndexes(in command: UnsafeMutableRawBufferPointer) {
+        guard var reader = CommandReader(UnsafeRawBufferPointer(command)), reader.id == .exec,
+            let head = reader.next(), head.count == 4
+        else { return }
+        for _ in 0..<UInt32(littleEndian: head.loadUnaligned(as: UInt32.self)) {
+            guard let watch = reader.next(), watch.count >= 8 else { return }
+            let old = WatchMark(rawValue: UInt64(littleEndian: watch.loadUnaligned(as: UInt64.self)))
+            let new = WatchMark(database: old.database, index: 0)
+            UnsafeMutableRawBufferPointer(mutating: watch).storeBytes(of: new.rawValue.littleEndian, as: UInt64.self)
+        }
+    }
+
     /// One that resumes has been checked.
     func mayRead(transaction: UnsafeRawBufferPointer) -> Bool {
         self.long.transaction != nil || CommandTable.onlyReads(transaction: transaction)
