@@ -6,7 +6,7 @@ import threading
 import time
 
 import pytest
-from archiving import Keys, Objects, archived, moment, seconds, serving, write
+from archiving import Keys, Objects, StockRows, archived, moment, seconds, serving, write
 from scripted_s3 import error, scripted_s3
 
 from harness.nodes import HOST, TIMEOUT, eventually
@@ -188,6 +188,34 @@ def test_a_recovery_to_a_moment_falls_back_to_an_older_base_and_fences(tmp_path,
         archived(new, "carts")
         new("backup", "restore", *target, "--space", "carts", "--as", "copy")
         assert Keys(new, "carts").read(PORT + 21) == Keys(new, "copy").read(PORT + 21) == {1, 2}
+
+
+@pytest.mark.long
+def test_a_recovery_avoids_a_base_without_its_wal_and_names_a_space_that_the_catalog_lacks(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    schedule = ("backup", "schedule", *target, "--continuous")
+    with one_node(tmp_path / "old", PORT) as kintsugi:
+        shop = StockRows.create(kintsugi, "shop")
+        kintsugi(*schedule)
+        archived(kintsugi, "shop")
+        write(shop, [1])
+        archived(kintsugi, "shop")
+        earlier = set(target[0].glob("log/*"))
+        kintsugi(*schedule)
+        eventually("the second base", lambda: kintsugi.status().get("last_written"))
+        write(Keys.create(kintsugi, "late"), [2])
+        archived(kintsugi, "shop", "late")
+        lost = set(target[0].glob("log/*")) - earlier
+        archived(kintsugi, "shop", "late")
+    for path in lost:
+        corrupt(path)
+    code, receipt = run("recover", "--dir", tmp_path / "new", "--from", *target, "--accept-loss", "--no-fence")
+    assert (code, receipt.get("missing")) == (1, ["late"]), receipt
+    with serving(tmp_path, receipt, REDIS):
+        new = Command("--connect", f"{HOST}:{REDIS}")
+        assert Keys.create(new, "fresh").read(REDIS) == set()
+        eventually("a primary", lambda: all(space.get("leader") for space in new("space", "list")["spaces"]))
+        assert StockRows(new, "shop").read(REDIS) == {1}
 
 
 @pytest.mark.long

@@ -130,14 +130,48 @@ def test_a_corrupt_entry_is_taken_from_another_survivor_or_reported(tmp_path):
     for node, key in (1, "10"), (2, "20"):
         for file in tmp_path.glob(f"old/{node}/journal/*"):
             if (offset := file.read_bytes().find(values[key][:3500])) >= 0:
-                with file.open("r+b") as segment:
-                    segment.seek(offset)
-                    segment.write(b"rot")
+                rot(file, offset)
     with recovered(tmp_path / "old", 1, 2) as receipt:
         assert eventually("the keys", lambda: attempt(lambda: carts.mget(list(values)))) == list(values.values())
         assert receipt["warnings"] == []
     [warning] = Command()("recover", "--dir", tmp_path / "alone", "--survivors", tmp_path / "old/1")["warnings"]
     assert "carts is corrupt" in warning
+
+
+def rot(file, offset):
+    with file.open("r+b") as opened:
+        opened.seek(offset)
+        opened.write(b"rot")
+
+
+@pytest.mark.long
+def test_corrupt_wal_and_pages_are_avoided_or_reported(tmp_path):
+    def warnings(node):
+        receipt = Command()("recover", "--dir", tmp_path / "alone", "--survivors", tmp_path / f"old/{node}")
+        shutil.rmtree(tmp_path / "alone")
+        return " ".join(receipt["warnings"])
+
+    def places(node, text):
+        segments = tmp_path.glob(f"old/{node}/postgres/*/data/pg_wal/0*")
+        return [(file, offset) for file in segments if (offset := file.read_bytes().find(text)) >= 0]
+
+    with three_nodes(tmp_path / "old") as (_, command):
+        command("space", "create", "shop", "--kind", "postgres")
+        eventually("three copies", lambda: space(command, "shop")["survives"] == 1)
+        [(table,)] = sql(1, "select pg_relation_filepath('pg_description')")
+        sql(1, "create table item as select 'early-row' as name from generate_series(1, 500)")
+        sql(1, "create table other as select 'later-row' from generate_series(1, 2)")
+        eventually("the WAL", lambda: all(places(node, b"later-row") for node in NODES))
+        primary = space(command, "shop")["leader"]
+    short, sound = set(NODES) - {primary}
+    assert warnings(primary) == warnings(short) == ""
+    rot(*min(places(short, b"early-row")))
+    assert "latest WAL of shop is corrupt" in warnings(short)
+    rot(*tmp_path.glob(f"old/{primary}/postgres/*/data/{table}"), 8000)
+    assert "page that is corrupt" in warnings(primary)
+    with recovered(tmp_path / "old", primary, short, sound):
+        assert eventually("a primary", lambda: attempt(lambda: sql(1, "select count(*) from item"))) == [(500,)]
+        assert sql(1, "select max(description) from pg_description")
 
 
 def test_a_partial_export_and_a_recovered_shard_admit_their_loss(tmp_path):

@@ -114,7 +114,7 @@ package enum Salvage {
         package let path: String
         package let identity: NodeIdentity
         /// The most recent copy of each group that any survivor has.
-        package let groups: [RecoveredGroup]
+        package private(set) var groups: [RecoveredGroup]
         /// Commands for a group's state machine, which go behind its log.
         package var decisions: [GroupID: [[UInt8]]] = [:]
         /// The new cluster keeps the old one's certificate authority, so that its clients trust it.
@@ -129,6 +129,16 @@ package enum Salvage {
         /// The newest of those that are offered counts.
         package mutating func offer(_ authority: ClusterSeed.Authority) {
             if authority.version > self.authority.version { self.authority = authority }
+        }
+
+        /// With its snapshot and its pages.
+        package mutating func remove(_ group: GroupID) throws {
+            self.groups.removeAll { $0.group == group }
+            let directory = self.path + "/snapshots/"
+            for name in Files.list(directory, prefix: "\(group.rawValue)-") + [PageList.heapName(group)] {
+                unlink(directory + name)
+            }
+            try Files.syncDirectory(directory)
         }
 
         /// Its blocks; empty if the group has no snapshot.
@@ -213,14 +223,14 @@ package enum Salvage {
         try Self.requireEmpty(path)
         try Files.makeDirectory(path + "/snapshots")
         let old = try gather()
-        let groups = old.groups
         let (runs, lastRun) = Self.runs(after: old.runs, but: old.node)
         var identity = NodeIdentity(
             cluster: old.cluster, node: old.node, incarnation: Incarnation(high: random(), low: random()),
             run: lastRun)
         identity.history = RunHistory()
-        var draft = Draft(path: path, identity: identity, groups: groups)
+        var draft = Draft(path: path, identity: identity, groups: old.groups)
         try complete(&draft)
+        let groups = draft.groups
         let (journal, _) = try Journal.open(
             directory: path + "/journal", identity: identity.journal, segmentBytes: 16 << 20
         ) { _ in }

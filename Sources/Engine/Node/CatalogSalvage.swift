@@ -50,7 +50,11 @@ package struct CatalogSalvage {
     /// - Parameters:
     ///   - loss: what the ledger says of it.
     ///   - others: further commands for the catalog.
-    package func complete(_ draft: inout Salvage.Draft, loss: String, then others: [CatalogCommand] = []) {
+    package func complete(_ draft: inout Salvage.Draft, loss: String, then others: [CatalogCommand] = []) throws {
+        // A catalog that ends early gives out the groups of later spaces again, which must not have their data then.
+        for group in draft.groups.map(\.group) where group != .system && self.catalog.spaces[group] == nil {
+            try draft.remove(group)
+        }
         let node = draft.identity.node
         let now = Clock.wall
         draft.offer(ClusterSeed.Authority(self.catalog.accounts.authority))

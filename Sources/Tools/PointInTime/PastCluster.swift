@@ -1,6 +1,6 @@
 import Accounts
 import AdminAPI
-import Archiving
+package import Archiving
 package import Backup
 package import BackupFormat
 import Catalog
@@ -36,6 +36,11 @@ package final class PastCluster {
         package var time: WallTime
     }
 
+    /// A base of PostgreSQL is of no use without the WAL that was written while it was taken.
+    package struct IncompleteBases: Error {
+        package let causes: [StreamID: String]
+    }
+
     /// Checkpoints are a minute apart while clients write.
     private static let comparedTime = Nanoseconds.seconds(90)
     private static let chunksPerPage = 4096
@@ -47,6 +52,8 @@ package final class PastCluster {
     package private(set) var moment = WallTime(nanoseconds: 0)
     /// The spaces that the catalog had, and that the archive cannot give.
     package private(set) var missing: [String] = []
+    /// The spaces that were created after damage has ended the catalog.
+    package private(set) var forgotten: [String] = []
     /// What damage to the archive has cost, as phrases.
     package private(set) var losses: [String] = []
     /// How many checkpoints have had the replicas' digest.
@@ -99,9 +106,11 @@ package final class PastCluster {
         guard let catalog = replays.first?.replay.machine as? CatalogMachine else {
             throw BackupError("it has no catalog")
         }
-        try self.compareSpaces(with: catalog)
-        try self.fillChunks(of: walk.runs, key: room.key)
-        self.copies = walk.runs.compactMap { ($0.replay as? WALReplay)?.copy }
+        try self.compareSpaces(with: catalog, endsEarly: !walk.runs[0].isComplete)
+        func isKnown(_ run: BatchWalk.Run) -> Bool { catalog.spaces[run.part.chain.source.stream.group] != nil }
+        for run in walk.runs where !isKnown(run) { (run.replay as? WALReplay)?.copy?.discard() }
+        try self.fillChunks(of: walk.runs.filter(isKnown), key: room.key)
+        self.copies = walk.runs.filter(isKnown).compactMap { ($0.replay as? WALReplay)?.copy }
         self.compared = replays.reduce(0) { $0 + $1.compared }
 
         try self.disableLifecycles(of: walk.runs)
@@ -143,6 +152,7 @@ package final class PastCluster {
     }
 
     private func account(for walk: BatchWalk) throws {
+        let cause = walk.damage?.description ?? "a batch is missing"
         for (_, runs) in Dictionary(grouping: walk.runs, by: \.part.chain.source.parent).sorted(by: { $0.key < $1.key })
         {
             let source = runs[0].part.chain.source
@@ -151,16 +161,21 @@ package final class PastCluster {
             self.moment = max(self.moment, time)
             if source.stream != .system { self.ends.append(SpaceEnd(name: source.space, time: time)) }
             guard let end = runs.filter({ !$0.isComplete }).map(\.moment).min() else { continue }
-            let cause = walk.damage?.description ?? "a batch is missing"
             self.losses.append("\(cause), so '\(source.space)' can be replayed only up to \(timestamp(end))")
         }
         guard self.purpose.isRecovery || self.losses.isEmpty else {
             throw BackupError(self.losses.joined(separator: "; "))
         }
+        var causes: [StreamID: String] = [:]
+        for run in walk.runs where !run.isComplete {
+            let base = run.part.base.base
+            if base.stream.isWAL, run.reached <= base.time { causes[base.stream] = cause }
+        }
+        guard causes.isEmpty else { throw IncompleteBases(causes: causes) }
     }
 
     /// The catalog's end and a space's can differ by a moment.
-    private func compareSpaces(with catalog: CatalogMachine) throws {
+    private func compareSpaces(with catalog: CatalogMachine, endsEarly: Bool) throws {
         let known = catalog.spaces.spaces.filter { !$0.isHidden && !$0.isStaged }
         for space in self.plan.spaces where !known.contains(where: { $0.group.id == space.parent }) {
             guard self.plan.isWhole else {
@@ -168,9 +183,11 @@ package final class PastCluster {
                     "'\(space.name)' did not exist together with the others: restore it by itself, or with --at")
             }
             self.ends.removeAll { $0.name == space.name }
+            if endsEarly { self.forgotten.append(space.name) }
         }
         guard self.plan.isWhole else { return }
         self.missing = known.filter { space in !self.plan.spaces.contains { $0.parent == space.group.id } }.map(\.name)
+        self.missing += Set(self.forgotten).subtracting(self.missing).sorted()
     }
 
     /// The node's clock runs on, so the rules would delete the objects that the moment was chosen for.
@@ -255,7 +272,7 @@ package final class PastCluster {
             commands += [.protect(name: space.name, isOn: false), .drop(name: space.name)]
         }
         let end = self.ends.map(\.time).min() ?? self.moment
-        catalog.complete(
+        try catalog.complete(
             &draft, loss: "recovered from the archive: writes after \(timestamp(end)) may be missing", then: commands)
     }
 

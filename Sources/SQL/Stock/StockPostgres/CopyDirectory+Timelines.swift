@@ -42,15 +42,20 @@ extension CopyDirectory {
         }
     }
 
-    /// Where a replay of the stopped copy would end, found without PostgreSQL's programs. Nil if it could not begin.
-    var storedEnd: WALPosition? {
+    /// Where a replay of the stopped copy would begin.
+    var storedRedo: LSN? {
         // Of the latest checkpoint's redo position in `ControlFileData`.
         let offset = 40
+        guard let control = try? Files.read(self.data + "/global/pg_control"), control.count >= offset + 8 else {
+            return nil
+        }
+        return control.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: LSN.self) }
+    }
+
+    /// Where a replay of the stopped copy would end, found without PostgreSQL's programs. Nil if it could not begin.
+    var storedEnd: WALPosition? {
         var timeline = self.newestTimeline
-        guard let control = try? Files.read(self.data + "/global/pg_control"), control.count >= offset + 8,
-            var ancestors = try? self.ancestors(of: timeline)
-        else { return nil }
-        let redo = control.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: LSN.self) }
+        guard let redo = self.storedRedo, var ancestors = try? self.ancestors(of: timeline) else { return nil }
         while true {
             var reader = self.reader(at: redo, limit: .max, timeline: timeline, ancestors: ancestors)
             reader.readAll()
@@ -60,6 +65,33 @@ extension CopyDirectory {
             }
             timeline = fork.timeline
         }
+    }
+
+    /// Whether any sound record comes after the one that begins at `end`, which may be corrupt.
+    func hasRecord(beyond end: WALPosition) -> Bool {
+        let timelines = Set(self.walFiles.compactMap { Int($0.prefix(8), radix: 16) }).filter { $0 >= end.timeline }
+        let first: LSN = end.lsn - end.lsn % WALReader.pageBytes
+        let addresses = stride(from: first, to: self.endOfSegments(in: "data") ?? 0, by: Int(WALReader.pageBytes))
+        return timelines.contains { timeline in
+            let load = self.pages(of: timeline, [])
+            return addresses.contains { Self.hasRecord(onPage: $0, beyond: end.lsn, load) }
+        }
+    }
+
+    private static func hasRecord(onPage address: LSN, beyond end: LSN, _ load: @escaping (LSN) -> [UInt8]?) -> Bool {
+        guard let page = load(address), page.count == Int(WALReader.pageBytes) else { return false }
+        /// A page's header has its own address there, and a record's that of the record before. Both are old in a recycled segment.
+        func link(at offset: Int) -> LSN {
+            page.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset + 8, as: LSN.self) }
+        }
+        guard link(at: 0) == address else { return false }
+        for offset in stride(from: 8, to: page.count - 8, by: 8) {
+            let (previous, start) = (link(at: offset), address + LSN(offset))
+            guard end <= previous, previous < start else { continue }
+            var reader = WALReader(at: start, segmentBytes: Self.segmentBytes, load: load)
+            if reader.readRecord() == nil { return true }
+        }
+        return false
     }
 
     /// Reads the newest timeline's history as PostgreSQL does: of each segment, the file of the latest timeline that has one.

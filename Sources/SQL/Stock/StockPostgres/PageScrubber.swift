@@ -81,11 +81,28 @@ extension CopyDirectory {
         in data: String, horizon: LSN, _ keepWaiting: KeepWaiting,
         onBlank: (_ file: String, _ index: Int) -> Void = { _, _ in }
     ) throws -> String? {
+        try self.file(in: data, withPageThat: { $0.isCorrupt(horizon: horizon) }, keepWaiting, onBlank)
+    }
+
+    /// Whether the stopped copy has a page that is corrupt, or newer than its WAL. A replay replaces those that have changed
+    /// since its start, which a power cut may have torn.
+    func hasCorruptPage(afterReplayTo end: LSN) -> Bool {
+        let redo = self.storedRedo ?? 0
+        func isCorrupt(_ page: DataPage) -> Bool {
+            page.position <= redo ? page.isCorrupt(horizon: 0) : page.position > end
+        }
+        return (try? self.file(in: "data", withPageThat: isCorrupt, { true }, { _, _ in })) != nil
+    }
+
+    private func file(
+        in data: String, withPageThat isCorrupt: (DataPage) -> Bool, _ keepWaiting: KeepWaiting,
+        _ onBlank: (String, Int) -> Void
+    ) throws -> String? {
         let root = "\(self.path)/\(data)/"
         for folder in ["global"] + Files.list(root + "base").map({ "base/" + $0 }) {
             for name in Files.list(root + folder) where name.utf8.first?.isDigit == true {
                 let file = "\(folder)/\(name)"
-                if try Self.hasCorruptPage(file, in: root, horizon: horizon, keepWaiting, { onBlank(file, $0) }) {
+                if try Self.hasCorruptPage(file, in: root, isCorrupt, keepWaiting, { onBlank(file, $0) }) {
                     return file
                 }
             }
@@ -94,7 +111,8 @@ extension CopyDirectory {
     }
 
     private static func hasCorruptPage(
-        _ file: String, in root: String, horizon: LSN, _ keepWaiting: KeepWaiting, _ onBlank: (Int) -> Void
+        _ file: String, in root: String, _ isCorrupt: (DataPage) -> Bool, _ keepWaiting: KeepWaiting,
+        _ onBlank: (Int) -> Void
     ) throws -> Bool {
         let path = root + file
         guard let part = UInt16(file.cut(at: ".")?.after ?? "0"), let descriptor = try? Files.open(path, O_RDONLY)
@@ -108,7 +126,7 @@ extension CopyDirectory {
             guard keepWaiting() else { throw Failure("the verification was interrupted") }
             guard let page = read(index) else { return true }
             if page.isBlank { onBlank(index) }
-            guard page.isCorrupt(horizon: horizon) else { continue }
+            guard isCorrupt(page) else { continue }
             // The server may be writing it.
             usleep(100_000)
             if read(index) == page { return true }

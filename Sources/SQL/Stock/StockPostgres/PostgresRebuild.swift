@@ -105,6 +105,8 @@ package struct PostgresRebuild {
         try salvage.appoint(in: &draft)
     }
 
+    package func discard() { self.directory.removeAll() }
+
     /// Gives the files to PostgreSQL's user.
     private static func handOver(_ path: String, isDurable: Bool) throws {
         for name in Files.list(path) { try Self.handOver("\(path)/\(name)", isDurable: isDurable) }

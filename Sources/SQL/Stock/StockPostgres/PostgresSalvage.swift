@@ -12,7 +12,9 @@ package struct PostgresSalvage {
     /// The survivor whose copy is taken.
     package let source: String
     /// The copy has a corrupt page, and no survivor has a sound one.
-    package let isDamaged: Bool
+    package private(set) var isDamaged: Bool
+    /// A survivor has later WAL, behind a corrupt record or in a damaged copy.
+    package private(set) var leavesWAL = false
     private let group: GroupID
     private let copy: CopyDirectory
     let end: WALPosition
@@ -21,10 +23,16 @@ package struct PostgresSalvage {
 
     /// Chooses the sound copy with the most WAL. Nil if no survivor has a copy that could start.
     package init?(_ group: GroupID, among survivors: [Survivor]) {
-        let candidates = survivors.compactMap { PostgresSalvage(group, at: $0.path) }
-        let sound = candidates.filter { !$0.isDamaged }
-        guard let best = (sound.isEmpty ? candidates : sound).max(by: { $0.end < $1.end }) else { return nil }
+        let copies = survivors.map { CopyDirectory(of: group, in: $0.path + "/postgres") }
+        let locks = copies.compactMap { try? Self.lock($0) }
+        defer { for lock in locks { close(lock) } }
+        let candidates = survivors.compactMap { PostgresSalvage(group, at: $0.path) }.sorted { $0.end > $1.end }
+        guard let longest = candidates.first else { return nil }
+        let sound = candidates.first { !$0.isDamaged && !$0.copy.hasCorruptPage(afterReplayTo: $0.end.lsn) }
+        let best = sound ?? longest
         self = best
+        self.isDamaged = sound == nil
+        self.leavesWAL = best.end < longest.end || copies.contains { $0.hasRecord(beyond: best.end) }
     }
 
     init?(_ group: GroupID, at path: String) {
@@ -51,12 +59,12 @@ package struct PostgresSalvage {
     package func complete(_ draft: inout Salvage.Draft) throws {
         try self.appoint(in: &draft)
 
-        let lock = try self.lockSource()
+        let lock = try Self.lock(self.copy)
         defer { close(lock) }
         let target = CopyDirectory(of: self.group, in: draft.path + "/postgres")
         close(try target.lock { false })
         try Self.copyTree(self.copy.data, to: target.data)
-        if self.isDamaged { try target.set(.damaged) }
+        if self.copy.has(.damaged) { try target.set(.damaged) }
         try Files.syncDirectory(target.path)
     }
 
@@ -85,14 +93,14 @@ package struct PostgresSalvage {
     }
 
     /// PostgreSQL outlives a killed node for a moment.
-    private func lockSource() throws -> Int32 {
-        let descriptor = try Files.open(self.copy.path, O_RDONLY | O_DIRECTORY)
+    private static func lock(_ copy: CopyDirectory) throws -> Int32 {
+        let descriptor = try Files.open(copy.path, O_RDONLY | O_DIRECTORY)
         let keepWaiting = within(.seconds(10))
         while flock(descriptor, LOCK_SH | LOCK_NB) != 0 {
             usleep(20_000)
             if keepWaiting() { continue }
             close(descriptor)
-            throw Failure("a PostgreSQL process still uses \(self.copy.path)")
+            throw Failure("a PostgreSQL process still uses \(copy.path)")
         }
         return descriptor
     }

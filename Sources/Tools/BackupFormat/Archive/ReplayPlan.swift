@@ -123,14 +123,17 @@ package struct ReplayPlan {
 
     /// Reads the bases. An earlier one takes the place of a damaged one, and a space that has none is left out.
     ///
+    /// - Parameter unusable: why the present bases of these streams count as damaged.
     /// - Returns: why, for each such space.
-    package mutating func avoidDamagedBases(in repository: Repository, progress: @escaping (Int) throws -> Void) throws
-        -> [String]
-    {
+    package mutating func avoidDamagedBases(
+        in repository: Repository, unusable: [StreamID: String], progress: @escaping (Int) throws -> Void
+    ) throws -> [String] {
         var lost: [GroupID: String] = [:]
         for (at, source) in self.parts.map(\.chain.source).enumerated() where lost[source.parent] == nil {
-            var cause = ""
+            var cause = unusable[source.stream] ?? ""
+            let present = self.parts[at].base.base.time
             let hasBase = try self.restart(at) { base in
+                guard unusable[source.stream] == nil || base.base.time < present else { return false }
                 do { try repository.verify(base.space, progress: progress) } catch let error as BackupError
                     where error.isDamage
                 {

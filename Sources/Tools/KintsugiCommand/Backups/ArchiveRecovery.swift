@@ -77,11 +77,21 @@ struct ArchiveRecovery: ParsableArguments {
         let lostBases = try plan.archive.lostBases(in: repository)
         let (past, damage) = try target.whileReading(self.noFence ? [] : plan.backups) {
             try withInterruptibleProgress { progress -> (PastCluster, [String]) in
-                do {
-                    return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), [])
-                } catch let error as BackupError where error.isDamage {
-                    let damage = try plan.avoidDamagedBases(in: repository) { try progress("checking bases", $0) }
-                    return (try Self.replay(plan, for: purpose, into: directory, from: repository, progress), damage)
+                var (damage, isChecked) = ([String](), false)
+                while true {
+                    var unusable: [StreamID: String] = [:]
+                    do {
+                        return (
+                            try Self.replay(plan, for: purpose, into: directory, from: repository, progress), damage
+                        )
+                    } catch let bases as PastCluster.IncompleteBases {
+                        unusable = bases.causes
+                    } catch let error as BackupError where error.isDamage && !isChecked {
+                        isChecked = true
+                    }
+                    damage += try plan.avoidDamagedBases(in: repository, unusable: unusable) {
+                        try progress("checking bases", $0)
+                    }
                 }
             }
         }
@@ -89,7 +99,8 @@ struct ArchiveRecovery: ParsableArguments {
         var receipt = Receipt(
             node: past.node.rawValue, dir: directory, from: target.location, spaces: past.ends.map(SpaceMoment.init),
             missing: past.missing, warnings: past.losses + past.caveats + lostBases)
-        let failures = damage + past.lostContents + (past.missing.isEmpty ? [] : lostBases)
+        let forgotten = past.forgotten.map { "the catalog is damaged, and ends before '\($0)' was created" }
+        let failures: [String] = damage + forgotten + past.lostContents + (past.missing.isEmpty ? [] : lostBases)
         if !failures.isEmpty {
             receipt.error = .init(
                 code: 1, message: "\(failures.joined(separator: "; ")). The rest is recovered.")

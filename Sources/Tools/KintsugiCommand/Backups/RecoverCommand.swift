@@ -139,7 +139,7 @@ struct RecoverCommand: ParsableCommand {
         let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
         let backups = SurvivorBackups(catalog.backups)
         findings.warnings = backups.warnings(for: all, of: best.identity.cluster)
-        catalog.complete(
+        try catalog.complete(
             &draft, loss: "recovered from the surviving disks: writes that only the lost nodes had are missing",
             then: [backups.command()])
         if !catalog.keepsMasterKey {
@@ -164,7 +164,14 @@ struct RecoverCommand: ParsableCommand {
                 }
                 try postgres.complete(&draft)
                 if postgres.isDamaged {
-                    findings.warnings.append("The copy of \(space.name) in \(postgres.source) has a corrupt page.")
+                    findings.warnings.append(
+                        "The copy of \(space.name) in \(postgres.source) has a page that is corrupt, or newer than its WAL."
+                    )
+                }
+                if postgres.leavesWAL {
+                    findings.warnings.append(
+                        "The latest WAL of \(space.name) is corrupt or in a damaged copy, so commits may be missing: add a survivor, or use a backup."
+                    )
                 }
             }
         }
