@@ -248,6 +248,63 @@ def test_logins_views_and_backups_work_after_an_upgrade_as_before(cluster, user,
         ]
 
 
+# ICU sorts this emoji before the letters from version 76 on, and after them until then.
+WORDS = (
+    "create table words as select p || n as s from unnest(array['a', 'z', chr(129769)]) p, generate_series(1, 200) n"
+)
+
+
+@with_newer
+@pytest.mark.parametrize("locale", ["C", "en-US"])
+def test_indexes_agree_with_their_tables_after_an_upgrade(cluster, subtests, locale):
+    shop = old_space(cluster, "--copies=1", "--locale", locale)
+    shop.run(f"""{WORDS}; create schema app; create type pair as (s text collate "en-x-icu", n int);
+        create type span as range (subtype = text);
+        alter database shop set search_path = app, public; alter database shop set timezone = 'Japan';
+        create function app.fold(text) returns text return upper($1) || to_timestamp(0);
+        create function public.fold(text) returns text return lower($1);
+        create function key(text) returns text immutable language plpgsql set work_mem = '5MB'
+          as 'begin return fold($1); end';
+        create table x as select s, to_jsonb(s) as j, (s, 1)::pair as p, span(s, s, '[]') as r from words""")
+    lookups = {
+        "(j)": "j = o.j",
+        "(p)": "p = o.p",
+        "(r)": "r = o.r",
+        '(key(s) collate "en-x-icu")': 'key(s) collate "en-x-icu" = key(o.s)',
+        """(s collate "C") where s < 'm' collate "en-x-icu" """: """s < 'm' collate "en-x-icu" """,
+    }
+    for index in lookups:
+        shop.run(f"create index on x {index}")
+    upgrade(shop)
+    for index, condition in lookups.items():
+        with subtests.test(index):
+            query = f"select sum((select count(*) from x where {condition})) from x o where s like '%0'"
+            scanned = shop.run(query, options="-cenable_indexscan=off -cenable_bitmapscan=off")
+            assert shop.run(query, options="-cenable_seqscan=off") == scanned
+    assert shop.run("select proconfig from pg_proc where proname = 'key'") == [["work_mem=5MB"]]
+
+
+@with_newer
+def test_an_upgrade_leaves_no_row_in_the_wrong_partition(cluster):
+    shop = old_space(cluster, "--copies=1", "--locale", "en-US")
+    shop.run(f"""{WORDS}; create table x (s varchar) partition by range (s);
+        create table early partition of x for values from (minvalue) to ('m') partition by hash (s);
+        create table hashed partition of early for values with (modulus 1, remainder 0) partition by list (lower(s));
+        create table listed partition of hashed for values in ('a1', 'a2', null);
+        create table rest partition of hashed default; create table late partition of x default;
+        insert into x table words; insert into x values (null)""")
+    result = outcome(begin(shop))
+    # Only if the two versions have different ICUs.
+    if result["stage"] != "done":
+        assert "rows of public.late belong in another partition" in result["obstacles"][0]
+        expect_version(shop, OLD)
+        shop.run("alter table x detach partition late; create table later partition of x default")
+        upgrade(shop)
+        shop.run("insert into x table late")
+    assert shop.run("select sum((select count(*) from x where s = words.s)) from words") == [600]
+    assert shop.run("select indexname from pg_indexes where schemaname = 'public'") == ["t_pkey"]
+
+
 @with_newer
 def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
     shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")

@@ -15,12 +15,18 @@ package enum UpgradeScript {
           WHERE relkind = 'r' AND relpersistence = 'u'
         """
 
-    /// `pg_upgrade` gives all extensions to the superuser, but keeps the roles' numbers. Each row gives one back.
-    package static let extensionOwners: String = """
+    /// A collation with rules of its own, whose version therefore also names the release of ICU's data.
+    private static let icuWitness = literal(quoted("sv-x-icu"))
+
+    /// For the old server. Each row is a statement that restores what `pg_upgrade` forgets: an extension's owner, or ICU's version.
+    /// The roles keep their numbers.
+    package static let repairs: String = """
         SELECT format('WITH owned AS (UPDATE pg_extension SET extowner = r.oid FROM pg_authid r WHERE r.oid = %s AND extname = %L
           RETURNING pg_extension.tableoid AS class, pg_extension.oid AS id, r.tableoid AS roles, extowner)
           INSERT INTO pg_shdepend SELECT d.oid, class, id, 0, roles, extowner, ''o'' FROM owned, pg_database d
           WHERE datname = current_database();', extowner, extname) FROM pg_extension WHERE extowner <> '\(Role.superuser)'::regrole
+        UNION ALL SELECT format('UPDATE pg_collation SET collversion = %L WHERE oid = to_regcollation(%L);',
+          collversion, oid::regcollation) FROM pg_collation WHERE oid = to_regcollation(\(Self.icuWitness))
         """
 
     /// For the new version's `template0`, from which `pg_upgrade` makes the database, so that views find the node's functions there.
@@ -35,37 +41,72 @@ package enum UpgradeScript {
     /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
     ///
     /// - Parameter users: the names of those with a right in the space.
-    package static func completion(from version: Int, owners: [String], users: [String]) -> String {
+    package static func completion(from version: Int, repairs: [String], users: [String]) -> String {
         let block = """
-            DECLARE item record; lent regprocedure[]; users name[] := ARRAY[\(users.map(literal).joined(separator: ", "))]::name[];
+            DECLARE item record; here record; changed oid[]; containers oid[]; lent oid[]; settings text[];
+              users name[] := ARRAY[\(users.map(literal).joined(separator: ", "))]::name[];
             BEGIN \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "") END
             """
         return """
             SET search_path = pg_catalog, pg_temp;
-            COMMENT ON ROLE \(Role.superuser) IS NULL; \(owners.joined(separator: " "))
+            COMMENT ON ROLE \(Role.superuser) IS NULL; \(repairs.joined(separator: " "))
             DO \(literal(block))
             """
     }
 
-    /// The new programs may bring another ICU. From version 18 on, text search and trigrams follow the database's ICU locale.
-    private static let collations = """
-        -- From version 17 on, an index's functions find nothing outside the catalog unless they have a path of their own.
-        lent := ARRAY(SELECT DISTINCT p.oid FROM pg_depend JOIN pg_index ON (classid, objid) = ('pg_class'::regclass, indexrelid)
-          JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid) WHERE coalesce(proconfig::text, '') !~ 'search_path='
-          AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner));
-        FOR item IN SELECT unnest(lent) AS name
-        LOOP EXECUTE format('ALTER FUNCTION %s SET search_path = "$user", public', item.name); END LOOP;
-        FOR item IN
-          WITH here AS (SELECT * FROM pg_database WHERE datname = current_database()),
-          changed AS (SELECT oid FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
-            UNION SELECT '"default"'::regcollation FROM here WHERE datcollversion <> pg_database_collation_actual_version(oid))
-          SELECT c.oid::regclass AS name FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = relam, here
-          WHERE relkind = 'i' AND indisvalid AND c.oid >= 16384 AND (datlocprovider = 'i' AND amname IN ('gin', 'gist')
-            OR EXISTS (SELECT FROM changed WHERE changed.oid = ANY (indcollation) OR indexprs IS NOT NULL OR indpred IS NOT NULL)
+    /// The functions of indexes and partition keys get the settings of a writer's session for a while, before their own.
+    /// A single-user server ignores the database's settings, and from version 17 on an index is built without the session's path.
+    private static let lendSettings: String = """
+        settings := ARRAY(SELECT 'search_path=' || reset_val FROM pg_settings WHERE name = 'search_path')
+          || ARRAY(SELECT setting FROM pg_db_role_setting, unnest(setconfig) setting
+            WHERE setrole IN (0, '\(Role.owner)'::regrole) AND setdatabase IN (0, here.oid)
+              AND setting ~* '^(search_path|timezone|datestyle|intervalstyle|default_text_search_config)='
+            ORDER BY setrole, setdatabase);
+        lent := ARRAY(SELECT p.oid FROM pg_depend JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid)
+          WHERE classid = 'pg_class'::regclass AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner));
+        UPDATE pg_proc SET proconfig = settings || proconfig WHERE oid = ANY (lent);
+        """
+
+    /// From version 18 on, text search and trigrams follow the database's ICU locale.
+    private static let rebuildIndexes = """
+        FOR item IN SELECT c.oid::regclass AS name FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = relam
+          WHERE relkind = 'i' AND indisvalid AND c.oid >= 16384 AND (here.datlocprovider = 'i' AND amname IN ('gin', 'gist')
+            OR changed <> '{}' AND (indcollation::oid[] && changed OR indclass::oid[] && containers
+              OR indexprs IS NOT NULL OR indpred IS NOT NULL)
             -- The catalog's own collations have forgotten their old versions.
             OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = ANY (indcollation) AND collprovider = 'i'))
         LOOP EXECUTE format('REINDEX INDEX %s', item.name); END LOOP;
-        FOR item IN SELECT unnest(lent) AS name LOOP EXECUTE format('ALTER FUNCTION %s RESET search_path', item.name); END LOOP;
+        """
+
+    /// An index counts the misplaced rows, because a query would run the key's functions as the superuser.
+    private static let checkPartitions = """
+        FOR item IN SELECT oid::regclass AS name, relnamespace::regnamespace || '.kintsugi_misplaced' AS index,
+            coalesce(pg_get_partition_constraintdef(oid), 'true') AS bounds
+          FROM pg_class c WHERE changed <> '{}' AND relkind = 'r' AND relispartition
+            AND EXISTS (SELECT FROM pg_partition_ancestors(c.oid) JOIN pg_partitioned_table ON partrelid = relid
+              WHERE partcollation::oid[] && changed OR partclass::oid[] && containers OR partexprs IS NOT NULL)
+        LOOP
+          EXECUTE format('CREATE INDEX kintsugi_misplaced ON %s ((1)) WHERE NOT (%s)', item.name, item.bounds);
+          IF (SELECT reltuples > 0 FROM pg_class WHERE oid = item.index::regclass) THEN
+            RAISE 'the new version sorts text differently, so rows of % belong in another partition: detach it first', item.name;
+          END IF;
+          EXECUTE 'DROP INDEX ' || item.index;
+        END LOOP;
+        """
+
+    /// The new programs may bring another ICU. Expressions and containers can compare text without showing a collation.
+    private static let collations: String = """
+        SELECT * INTO here FROM pg_database WHERE datname = current_database();
+        changed := ARRAY(SELECT oid FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
+          OR collprovider = 'd' AND here.datcollversion <> pg_database_collation_actual_version(here.oid));
+        IF to_regcollation(\(Self.icuWitness))::oid = ANY (changed) THEN
+          changed := changed
+            || ARRAY(SELECT oid FROM pg_collation WHERE collprovider = 'i' OR collprovider = 'd' AND here.datlocprovider = 'i');
+        END IF;
+        containers := ARRAY(SELECT oid FROM pg_opclass
+          WHERE opcintype = ANY ('{jsonb, record, anyarray, anyrange, anymultirange}'::regtype[]));
+        \(Self.lendSettings) \(Self.checkPartitions) \(Self.rebuildIndexes)
+        UPDATE pg_proc SET proconfig = nullif(proconfig[cardinality(settings) + 1:], '{}') WHERE oid = ANY (lent);
         FOR item IN SELECT oid::regcollation AS name FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
         LOOP EXECUTE format('ALTER COLLATION %s REFRESH VERSION', item.name); END LOOP;
         EXECUTE format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database());

@@ -80,15 +80,15 @@ struct Conversion {
 
     /// - Parameter shutDown: stops the old server.
     func convert(shutDown: () -> Void) throws {
-        let owners = try AdminSession(self.space.directory.connect(), in: self.space).rows(
-            of: UpgradeScript.extensionOwners
+        let repairs = try AdminSession(self.space.directory.connect(), in: self.space).rows(
+            of: UpgradeScript.repairs
         ).compactMap(\.first)
         shutDown()
         close(try self.space.directory.lock(self.isWanted))
         try self.runUpgrade(["--old-port=\(Self.port.old)"])
         let users = RoleKeeper.users(of: self.space)
         try self.runAlone(
-            UpgradeScript.completion(from: self.upgrade.from, owners: owners, users: users), in: self.space.name)
+            UpgradeScript.completion(from: self.upgrade.from, repairs: repairs, users: users), in: self.space.name)
     }
 
     // MARK: The programs
