@@ -70,6 +70,42 @@ import Testing
         #expect(try socket.replies(to: [], count: 1)[0].starts(with: "-LOADING".utf8))
     }
 
+    /// ioredis only logs the error of its `SELECT`.
+    @Test(arguments: [false, true]) func nothingRunsInTheFormerSpaceAfterAFailedSelect(retries: Bool) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        try server.inspect { _, backend in backend.isFull = true }
+        let socket = try server.connect()
+        try socket.pushAll(Array("SELECT 16\r\n\(retries ? "SELECT 16\r\n" : "")INCR k\r\nQUIT\r\n".utf8))
+        while try server.inspect({ _, backend in backend.waiting.isEmpty }) {}
+        try server.inspect { _, backend in backend.makeSpace(16) }
+        try server.inspect { _, backend in backend.endQueue(refusal: .busy) }
+        let replies = String(decoding: try socket.rest(after: []), as: UTF8.self)
+        #expect(replies.hasSuffix(retries ? "+OK\r\n:1\r\n+OK\r\n" : "try again\r\n"), "\(replies)")
+        #expect(try server.connect().ask("EXISTS", "k") == ":0\r\n")
+    }
+
+    @Test(arguments: [false, true]) func aFailedSubscriptionEndsAConnectionWithNoOtherUse(isUsed: Bool) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        try server.inspect { _, backend in (backend.isFull, backend.queuedCommand) = (true, .subscriptions) }
+        let requests = "\(isUsed ? "GET k" : "PING")\r\nSUBSCRIBE news\r\nQUIT\r\n"
+        let replies = String(decoding: try server.connect().rest(after: Array(requests.utf8)), as: UTF8.self)
+        #expect(replies.hasSuffix(isUsed ? "try again\r\n+OK\r\n" : "try again\r\n"), "\(replies)")
+    }
+
+    @Test func aWaitingSubscriptionDoesNotKeepAConnectionOpen() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        try server.inspect { _, backend in backend.isHeld = true }
+        let socket = try server.connect()
+        try socket.pushAll(Array("INCR k\r\nSUBSCRIBE news\r\n".utf8))
+        while try server.inspect({ server, _ in server.connections.values.first?.isBlocked != true }) {}
+        try server.inspect { server, _ in server.endAfterReplies() }
+        try server.inspect { _, backend in backend.isHeld = false }
+        #expect(try socket.rest(after: []) == Array(":1\r\n".utf8))
+    }
+
     /// It may have asked another node since.
     @Test func nothingIsWrittenForAClientThatHasLeft() throws {
         let server = try TestServer()

@@ -28,6 +28,7 @@ extension RedisConnection {
     }
 
     private func run(_ arguments: RedisArguments, as spec: CommandSpec?) {
+        if self.isSpaceUndecided, spec?.id != .select { return self.closeAfterReplies() }
         switch self.port {
         case .plain: break
         case .sentinel: return self.runAsSentinel(arguments)
@@ -427,10 +428,12 @@ extension RedisConnection {
         guard self.executing == nil, self.space(of: index) == nil, Self.spaces.contains(index) else {
             return self.select(index)
         }
+        self.isSpaceUndecided = true
         self.submit(.read, [], .selection(index), to: .system)
     }
 
     func select(_ index: Int64) {
+        self.isSpaceUndecided = false
         guard let space = self.space(of: index) else { return self.fail("ERR DB index is out of range") }
         guard space == self.space || self.state.watched.isEmpty else {
             return self.fail("ERR keys of another space are watched: UNWATCH first, a transaction is of one space")

@@ -58,6 +58,7 @@ extension RedisConnection {
         while let next = self.replies.takeReady() {
             switch next {
             case .operation: break
+            case .subscription where self.isClosing: break
             case .subscription(let change): return self.server.change(change, of: self)
             case .local(let bytes): self.replies.output.writeBytes(bytes)
             case .close: return self.finish()

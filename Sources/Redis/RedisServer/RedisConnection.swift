@@ -83,6 +83,9 @@ final class RedisConnection: ChannelInboundHandler {
             self.shards = shards
         }
     }
+    /// The node could not look up the space that the client has asked for. That never happens in Redis, so some clients
+    /// ignore the error, and would go on in the former space.
+    var isSpaceUndecided = false
     /// Of `space`, if it is sharded.
     private(set) var shards: ShardMap?
     /// It has entered or left a sharded cache. The core does not order requests across that, so the next waits for all replies.

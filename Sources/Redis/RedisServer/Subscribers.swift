@@ -96,11 +96,12 @@ extension RedisServer {
         if self.backend?.hasServed == false, self.isStarting {
             return connection.postpone(PostponedRequest(work: .subscription(change)))
         }
-        connection.end { reply in
-            if case .unknownGroup = refusal { return reply.error(RedisConnection.isDropped) }
-            reply.error("LOADING NOQUORUM this node cannot register the subscription with its peers: try again")
+        guard case .unknownGroup = refusal else {
+            let text = "LOADING NOQUORUM this node cannot register the subscription with its peers: try again"
+            return connection.fail(change, with: Array(text.utf8))
         }
-        if case .unknownGroup = refusal { self.spaceDropped(clients.space) }
+        connection.end { $0.error(RedisConnection.isDropped) }
+        self.spaceDropped(clients.space)
     }
 
     /// Tells the others what has changed.
@@ -133,8 +134,7 @@ extension RedisServer {
         guard let change = said.change, let connection = self.connections[said.connection] else { return }
         if isDone { return self.confirm(change, to: connection, clients) }
         self.takeBack(change, of: connection, clients)
-        let text = Array(reply.dropFirst().dropLast(2))
-        connection.end { $0.error(text) }
+        connection.fail(change, with: Array(reply.dropFirst().dropLast(2)))
     }
 
     private func takeBack(_ change: SubscriptionChange, of connection: RedisConnection, _ clients: SpaceClients) {
@@ -271,6 +271,16 @@ extension RedisConnection {
             ? self.subscriptions.filter { $0.kind == kind && $0.space == self.space }.sorted().map(\.name)
             : (1..<arguments.count).map { Array(arguments[$0]) }
         self.begin(SubscriptionChange(kind: kind, begins: false, names: names))
+    }
+
+    /// Libraries that resubscribe by themselves may ignore the error. So a connection that has no other use is closed,
+    /// which makes them try again.
+    fileprivate func fail(_ change: SubscriptionChange, with error: [UInt8]) {
+        guard change.begins, self.subscriptions.isEmpty, self.usedSpace != self.space, !self.isClosing else {
+            return self.end { $0.error(error) }
+        }
+        self.answer { $0.error(error) }
+        self.closeAfterReplies()
     }
 
     func subscriptionCount(_ kind: ChannelKind) -> Int { self.subscriptions.count { $0.kind == kind } }

@@ -76,7 +76,10 @@ extension RedisConnection {
         guard !isKnown() else { return false }
         self.hold(arguments, until: isKnown) { arguments in
             guard isKnown() || self.server.backend?.hasServed == true else {
-                return self.fail("\(PostponedRequest.loading)")
+                self.fail("\(PostponedRequest.loading)")
+                // Its next requests would run in the former space.
+                if self.isAuthenticated { self.closeAfterReplies() }
+                return
             }
             self.local(spec, arguments)
         }
