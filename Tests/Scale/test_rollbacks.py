@@ -22,7 +22,9 @@ class Story:
         cluster.start(*cluster.founders)
         cluster.say("cluster", "balance", "off")
         # With a lower min-copies, the backup would leave the in-sync set, and could not take over.
-        created = space(cluster, "create s --strategy primary-backup --copies 2 --min-copies 2 --max-lag 10000,16mb,30s")
+        created = space(
+            cluster, "create s --strategy primary-backup --copies 2 --min-copies 2 --max-lag 10000,16mb,30s"
+        )
         self.number = created["number"]
         self.guest = min(set(cluster.founders) - set(created["nodes"]))
         cluster.say("transfer", "--group", "system", "--to", str(self.guest))
