@@ -52,10 +52,10 @@ struct LockTests {
         try self.a.write([1, 2])
         try self.a.lock(weaker)
         try self.b.lock(F_RDLCK)
-        #expect(
-            self.b.kernel.notices.all.withLock { $0.suffix(2) } == [
-                .contents(node: self.b.node), .contents(node: self.b.node),
-            ])
+        var expected: [FuseNotice] = [.contents(node: self.b.node), .contents(node: self.b.node)]
+        if self.b.kernel.files.feed.isFollowing { expected.append(.size(node: self.b.node, atLeast: 2)) }
+        let notices = self.b.kernel.notices.all.withLock { $0 }
+        #expect(Array(notices.suffix(expected.count)) == expected)
         #expect(try self.b.read() == [1, 2])
     }
 

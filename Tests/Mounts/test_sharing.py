@@ -8,6 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -515,6 +516,53 @@ def test_the_holder_of_a_lock_reads_all_of_a_file_that_has_grown(mounts):
             assert os.pread(file.fileno(), 99, 0) == b"x" * turn
             os.pwrite(file.fileno(), b"x", turn)
             fcntl.flock(file, fcntl.LOCK_UN)
+
+
+@pytest.mark.parametrize("reopens", [False, True])
+@pytest.mark.parametrize("call", ["write", "truncate", "allocate"])
+def test_the_holder_of_a_lock_extends_a_file_that_has_grown(mounts, call, reopens):
+    here, there = (mount / "f" for mount in mounts)
+    here.write_bytes(b"0a")
+    with here.open("r+b") as file, mmap.mmap(file.fileno(), 1) as header:
+        there.write_bytes(b"1ab")
+        with here.open("rb") if reopens else contextlib.nullcontext(file) as locked:
+            fcntl.flock(locked, fcntl.LOCK_EX)
+            header[0] += 1
+            {
+                "write": lambda: os.pwrite(file.fileno(), b"\0", 3),
+                "truncate": lambda: os.ftruncate(file.fileno(), 4),
+                "allocate": lambda: os.posix_fallocate(file.fileno(), 3, 1),
+            }[call]()
+            assert os.pread(file.fileno(), 4, 0) == b"2ab\0"
+            header.flush()
+    assert there.read_bytes() == b"2ab\0"
+
+
+SCRIBBLER = """
+import mmap, time
+header = mmap.mmap(0, 1)
+print(flush=True)
+while True:
+    header[0] = ord("x")
+    time.sleep(0.00001)
+"""
+
+
+def test_a_mapping_does_not_undo_appends(mounts):
+    (mounts[0] / "log").write_bytes(b"x")
+    with (
+        (mounts[0] / "log").open("r+b") as mapped,
+        (mounts[0] / "log").open("a+b", buffering=0) as log,
+        subprocess.Popen([sys.executable, "-c", SCRIBBLER], stdin=mapped, stdout=subprocess.PIPE) as scribbler,
+    ):
+        try:
+            assert scribbler.stdout is not None
+            assert scribbler.stdout.readline()
+            for _ in range(60):
+                log.write(b"x")
+        finally:
+            scribbler.kill()
+    assert (mounts[1] / "log").read_bytes() == b"x" * 61
 
 
 def is_refused(file):

@@ -107,17 +107,19 @@ package final class FuseDevice: Sendable {
         }
     }
 
-    private func write(id: UInt64, error: Int32, _ bytes: [UInt8]) {
+    /// - Parameter unreadable: so many more bytes are announced, at an address that the kernel cannot read.
+    private func write(id: UInt64, error: Int32, _ bytes: [UInt8], unreadable: Int = 0) {
         var head = fuse_out_header(
-            len: UInt32(MemoryLayout<fuse_out_header>.size + bytes.count), error: error, unique: id)
+            len: UInt32(MemoryLayout<fuse_out_header>.size + bytes.count + unreadable), error: error, unique: id)
         withUnsafeMutableBytes(of: &head) { head in
             bytes.withUnsafeBytes { bytes in
                 let parts = [
                     iovec(iov_base: head.baseAddress, iov_len: head.count),
                     iovec(iov_base: UnsafeMutableRawPointer(mutating: bytes.baseAddress), iov_len: bytes.count),
+                    iovec(iov_base: nil, iov_len: unreadable),
                 ]
                 // A request that was given up meanwhile wants no answer, which the kernel says by ENOENT.
-                _ = writev(self.descriptor, parts, bytes.isEmpty ? 1 : 2)
+                _ = writev(self.descriptor, parts, unreadable > 0 ? 3 : bytes.isEmpty ? 1 : 2)
             }
         }
     }
@@ -126,7 +128,7 @@ package final class FuseDevice: Sendable {
     /// request that this comes from.
     package func notify(_ notice: FuseNotice) {
         switch notice {
-        case .attributes, .end, .surplus: self.tell(notice)
+        case .attributes, .end, .size, .surplus: self.tell(notice)
         case .contents: self.notices.add(notice)
         case .names: self.nameNotices.add(notice)
         }
@@ -143,6 +145,11 @@ package final class FuseDevice: Sendable {
             self.write(id: 0, error: Int32(FUSE_NOTIFY_STORE.rawValue), [UInt8](value: what) + [byte])
             // Only the size is to stay.
             self.invalidate(node, from: Int64(clamping: offset))
+        case .size(let node, let size):
+            // The kernel takes the size before it copies the byte. The copy fails, and so overwrites nothing.
+            let what = fuse_notify_store_out(nodeid: node, offset: size - 1, size: 1, padding: 0)
+            self.write(id: 0, error: Int32(FUSE_NOTIFY_STORE.rawValue), [UInt8](value: what), unreadable: 1)
+            self.invalidate(node, from: 0)
         }
     }
 

@@ -67,7 +67,12 @@ extension MountedSpace {
     /// The notice makes the kernel ignore the reply's attributes, so this is only for a size that it gets anyway.
     /// Not for a request during which the kernel locks pages or holds back their writing.
     func announcing(size: UInt64, of id: UInt64, in reply: FuseReply) -> FuseReply {
-        guard self.feed.isFollowing, let inode = self.kernel[id], inode.size.isRight, inode.openCount > 0,
+        self.kernel[id]?.size.isRight == true ? self.droppingPages(endingBefore: size, of: id, then: reply) : reply
+    }
+
+    /// The kernel always takes the size from a write. A mapping would write the zeros back, over an appended line.
+    func droppingPages(endingBefore size: UInt64, of id: UInt64, then reply: FuseReply) -> FuseReply {
+        guard self.feed.isFollowing, let inode = self.kernel[id], inode.openCount > 0,
             inode.shortPages.lackBytes(before: size)
         else {
             return reply
@@ -96,16 +101,27 @@ extension MountedSpace {
         }
     }
 
+    /// The kernel clears the gap between its end of the file and a write beyond that. With an old size:
+    ///
+    /// 1. Another mount adds a record. A program here takes the lock, and reads the page that has it.
+    /// 2. The program writes the next record, and the kernel clears the other one in that page.
+    /// 3. A read gives those zeros, and a mapping writes them to the file.
+    private func extendForWriters(_ id: UInt64, to size: UInt64) {
+        guard size > 0, let inode = self.kernel[id], inode.pageWriters > 0, case .wrong = inode.size else { return }
+        self.notify(.size(node: id, atLeast: size))
+    }
+
     /// Gives the reply to an open or a lock, once the kernel has the file as the node has it now. The pages go before
     /// the size grows, or those who are reading would find zeros at the end of the last one.
     func refreshingPages(of node: Node, _ id: UInt64, then reply: FuseReply) -> FuseReply {
-        let changes = node.lock.withLock { node.foreignChanges }
+        let (changes, size) = node.lock.withLock { (node.foreignChanges, node.size) }
         guard let inode = self.kernel[id], inode.includedChanges != changes || inode.size.end != nil else {
             return reply
         }
         return .after(.contents(node: id)) {
             let end = self.kernel[id]?.size.end
             if let end { self.notify(.end(node: id, offset: end.offset, byte: end.byte)) }
+            self.extendForWriters(id, to: min(size, node.lock.withLock { node.size }))
             node.lock.withLock {
                 self.kernel.with { inodes in
                     inodes[id]?.includedChanges = changes

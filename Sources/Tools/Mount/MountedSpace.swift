@@ -36,6 +36,8 @@ package enum FuseNotice: Hashable, Sendable {
     case contents(node: UInt64)
     /// That the file was shorter: this is its last byte. It waits for requests, so none may send it.
     case end(node: UInt64, offset: UInt64, byte: UInt8)
+    /// The same, for a file whose last byte a program may be writing. The size is not zero.
+    case size(node: UInt64, atLeast: UInt64)
     /// Which nodes these lead to.
     case names([Name])
     /// These names and their inodes, to free memory. It waits for requests, so none may send it.
@@ -253,7 +255,8 @@ package final class MountedSpace: Sendable {
                 do throws(PosixError) {
                     try self.acquire(lock, on: node, id, by: handle, waits: waits, isInterrupted: isInterrupted)
                 } catch { return Self.failure(error) }
-                return self.refreshingPages(of: node, id, then: .done)
+                let ids = [id] + self.kernel.with { $0.writers(of: node, beside: id) }
+                return ids.reduce(FuseReply.done) { self.refreshingPages(of: node, $1, then: $0) }
             }
         case .mknod(let name, let mode, let device):
             try self.checkWritable()
@@ -276,14 +279,15 @@ package final class MountedSpace: Sendable {
         case .read(let handle, let offset, let size):
             return .bytes(try self.read(node, id, try self.handles.file(handle), offset, min(size, Self.maxWrite)))
         case .write(let handle, let offset, let flags, let dropsPrivileges, let bytes):
+            let isDirect = try self.handles.file(handle).isDirect
             // The kernel adds an `fsync` only to writes that pass through its cache.
-            let syncs = try self.handles.file(handle).isDirect && flags & O_DSYNC != 0
+            let syncs = isDirect && flags & O_DSYNC != 0
             let reply = try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 if dropsPrivileges { try self.dropSetIDBits(of: node, id) }
                 try self.write(node, id, flags & O_APPEND != 0 ? nil : offset, expected: offset, syncs: syncs, bytes)
             }
-            if try self.handles.file(handle).writesPages { return reply }
-            return self.announcing(size: offset &+ UInt64(bytes.count), of: id, in: reply)
+            guard isDirect else { return reply }
+            return self.droppingPages(endingBefore: offset &+ UInt64(bytes.count), of: id, then: reply)
         case .writeBack(let handle, let offset, let bytes):
             return try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
                 try self.writeBack(node, id, offset, bytes)

@@ -39,7 +39,7 @@ struct ScrubCommand: ParsableCommand {
         guard found.contains(where: { $0.state != .down }) else { throw view.silence }
         if self.now { found = Self.follow(nodes, found, view.access, isSilent: self.target.json) }
         print(self.target.json ? encoded(Output(nodes: found)) : Self.table(found))
-        let isGood = found.allSatisfy { ($0.open ?? 0) == 0 && (!self.now || $0.state != .down) }
+        let isGood = found.allSatisfy { ($0.open ?? 0) == 0 && (!self.now || $0.isAnswer) }
         if !isGood { throw ExitCode(1) }
     }
 
@@ -62,7 +62,8 @@ struct ScrubCommand: ParsableCommand {
         }
     }
 
-    /// Until every pass that was begun is over, and nothing that was found is left.
+    /// Until every pass that was begun is over, and nothing that was found is left. A node that has begun none
+    /// stays `down` or `refused`.
     static func follow(
         _ nodes: [(id: Int, address: HostPort)], _ begun: [ScrubStatus], _ access: Access, isSilent: Bool
     ) -> [ScrubStatus] {
@@ -70,9 +71,9 @@ struct ScrubCommand: ParsableCommand {
         let wanted = begun.map { $0.wanted_pass ?? 0 }
         var overAt: UInt64?
         while true {
-            let found = Self.ask(nodes, now: false, access)
+            let found = zip(begun, Self.ask(nodes, now: false, access)).map { $0.isAnswer ? $1 : $0 }
             let isOver = zip(found, wanted).allSatisfy { status, number in
-                status.state == .down || (status.last_pass?.number ?? 0) >= number
+                !status.isAnswer || (status.last_pass?.number ?? 0) >= number
             }
             if isOver {
                 if isLive { print("\r\u{1b}[K", terminator: "") }
@@ -112,4 +113,8 @@ struct ScrubCommand: ParsableCommand {
         }
         return lines.joined(separator: "\n")
     }
+}
+
+extension ScrubStatus {
+    var isAnswer: Bool { self.state != .down && self.state != .refused }
 }

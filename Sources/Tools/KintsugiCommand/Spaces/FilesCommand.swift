@@ -32,8 +32,9 @@ struct FilesCommand: ParsableCommand {
 
         func run() throws {
             var copies = try FileCopies(of: self.space, self.target)
-            let view = try self.target.view()
-            copies.note(ScrubCommand.ask(view.addresses, now: false, view.access))
+            var view = try self.target.view()
+            let dead = view.deadNodes()
+            copies.note(ScrubCommand.ask(view.addresses.filter { !dead.contains($0.id) }, now: false, view.access))
             print(self.target.json ? encoded(copies) : copies.text)
             if copies.with_copies[0] > 0 { throw ExitCode(1) }
         }
@@ -66,14 +67,20 @@ struct FilesCommand: ParsableCommand {
                 if missing == 0 || isHopeless { break }
                 usleep(500_000)
             }
-            copies.note(after)
+            let dead = view.deadNodes()
+            let living = after.filter { !dead.contains($0.id) }
+            copies.note(living)
             func sum(_ count: (ScrubStatus) -> Int?) -> Int {
                 after.reduce(0) { $0 + (count($1) ?? 0) } - before.reduce(0) { $0 + (count($1) ?? 0) }
             }
             copies.damaged = sum(\.damaged)
             copies.repaired = sum(\.repaired)
             print(self.target.json ? encoded(copies) : copies.text)
-            if missing > 0 { throw ExitCode(1) }
+            let unverified = living.filter { !$0.isAnswer }
+            for node in unverified {
+                note("node \(node.id) was not verified: this needs its Redis port, and the right `admin` in '*'")
+            }
+            if missing > 0 || !unverified.isEmpty { throw ExitCode(1) }
         }
     }
 
@@ -180,6 +187,11 @@ struct FilesCommand: ParsableCommand {
     }
 }
 
+extension ClusterView {
+    /// Not those that only this command cannot reach, because their copies are counted.
+    fileprivate mutating func deadNodes() -> [Int] { self.statuses().filter { $0.state == .down }.map(\.id) }
+}
+
 extension FileCopies {
     fileprivate init(of space: String, _ target: Target) throws {
         self = try decoded(Self.self, target.ask(.files(.check(space: space))).text)
@@ -190,7 +202,7 @@ extension FileCopies {
     }
 
     fileprivate mutating func note(_ scrubs: [ScrubStatus]) {
-        let ages = scrubs.filter { $0.state != .down }.map(\.oldest_unverified_seconds)
+        let ages = scrubs.map(\.oldest_unverified_seconds)
         self.oldest_unverified_seconds = ages.contains(nil) ? nil : ages.compactMap { $0 }.max()
     }
 
