@@ -87,6 +87,23 @@ def test_a_host_outside_the_subnet_holds_no_address(tmp_path):
     assert not (tmp_path / "keepalived.conf").exists()
 
 
+@pytest.mark.parametrize(
+    ("address", "redis_host", "s3_host", "is_served"),
+    [
+        ("192.0.2.9", "0.0.0.0", "[::]", True),
+        ("2001:db8::9", "[::]", "127.0.0.1", True),
+        ("2001:db8::9", "0.0.0.0", "[::]", False),
+        ("192.0.2.9", "0.0.0.0", "192.0.2.1", False),
+        ("192.0.2.9", "127.0.0.1", "127.0.0.1", False),
+    ],
+)
+def test_setup_warns_of_ports_that_miss_the_address(tmp_path, address, redis_host, s3_host, is_served):
+    output("init", "--peers", HOST, "--address", address, "--out", tmp_path / "seed")
+    (tmp_path / "node.yaml").write_text(f"redis.listen: '{redis_host}:7001'\ns3.listen: '{s3_host}:7301'\n")
+    done = attempt("setup", "--seed", tmp_path / "seed", "--into", tmp_path)
+    assert (done.returncode, "listens for clients only" not in done.stderr) == (0, is_served)
+
+
 def test_certificates_have_the_names_of_init(cluster):
     cluster.admit(4)
     cluster.start(4)

@@ -3,8 +3,12 @@
 import http.client
 import os
 import shutil
+import signal
+import subprocess
 from contextlib import closing, suppress
+from pathlib import Path
 
+import pytest
 import redis
 import yaml
 
@@ -60,3 +64,23 @@ def test_a_majority_starts_from_cold_although_a_space_is_down(tmp_path):
         eventually("two nodes", lambda: passes(cluster, 1) and passes(cluster, 2))
         cluster.start(3, waits=False)
         eventually("the third", lambda: passes(cluster, 3))
+
+
+class Containers(Cluster):
+    def _launcher(self, _node):
+        return ["unshare", "--pid", "--kill-child", "--mount-proc"]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")
+@pytest.mark.parametrize("disk_hangs", [False, True])
+def test_a_crash_ends_process_1(tmp_path, disk_hangs):
+    with Containers(BINARY, tmp_path, PORT) as cluster:
+        cluster.founders = [1]
+        cluster.start(1)
+        if disk_hangs:
+            (note,) = cluster.data(1).glob("*/next")
+            note.unlink()
+            os.mkfifo(note)
+        node = int(subprocess.check_output(["pgrep", "--parent", str(cluster.pid(1))]))
+        os.kill(node, signal.SIGABRT)
+        eventually("the node's end", lambda: not Path(f"/proc/{node}").exists())

@@ -217,6 +217,9 @@ def test_mistakes_are_found(ssh):
     diagnose(r"PROBLEM +address +nodes 1, 2, 3: cannot take over.*\n.*\nPROBLEM +address +no node")
     succeed(ssh, FOUNDERS[1], "sed -i s/eth0/gone0/ /etc/kintsugi/keepalived.conf; kintsugi setup --seed seed")
     assert site.settle() == FOUNDERS[1]
+    narrow = f"sed -i s/0.0.0.0:7001/{FOUNDERS[1]}:7001/ /etc/kintsugi/node.yaml; systemctl restart kintsugi"
+    succeed(ssh, FOUNDERS[1], narrow)
+    diagnose(r"PROBLEM +address +nodes 1, 2, 3: cannot take over.*\n.*\nPROBLEM +address +no node")
 
 
 @pytest.mark.long

@@ -243,15 +243,20 @@ static void write_note(int number, bool is_own) {
     backtrace_symbols_fd(frames, count, STDERR_FILENO);
 }
 
+static void exit_by(int number) { _exit(128 + number); }
+
 static void on_fatal_signal(int number, siginfo_t *info, void *context) {
     static atomic_flag is_dying = ATOMIC_FLAG_INIT;
     if (atomic_flag_test_and_set(&is_dying))
         for (;;) pause();
+    // A container's process 1 ignores every signal that it does not handle, except those of its own faults.
+    const bool is_init = getpid() == 1;
     // A disk that hangs must not keep a dead node's heartbeats going.
-    signal(SIGALRM, SIG_DFL);
+    signal(SIGALRM, is_init ? exit_by : SIG_DFL);
     alarm(2);
     // A signal from another process is not the fault of the work that it interrupts.
     write_note(number, info->si_code > 0 || info->si_pid == getpid());
+    if (is_init && info->si_code <= 0) exit_by(number);
     signal(number, SIG_DFL);
     raise(number);
 }

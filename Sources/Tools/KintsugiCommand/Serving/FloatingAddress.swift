@@ -1,8 +1,12 @@
 import Glibc
+import Node
 
 /// The one address of a cluster, which keepalived gives to a host whose node serves.
 struct FloatingAddress: Equatable {
     static let form = "an unused IP address of the hosts' subnet, such as 10.0.0.100"
+
+    /// The ports that `connect` gives with it.
+    static let listeners: [Setting] = [.redisListen, .postgresListen, .s3Listen]
 
     /// 4 or 16, in network order.
     private let bytes: [UInt8]
@@ -20,6 +24,19 @@ struct FloatingAddress: Equatable {
     }
 
     var isIPv6: Bool { self.bytes.count == 16 }
+
+    /// Why a node whose `listeners` are on these hosts must not hold it. It may keep some of them to loopback.
+    func objection(toListeningOn hosts: [String]) -> String? {
+        let wildcard = self.isIPv6 ? "::" : "0.0.0.0"
+        let reachable: [String] = hosts.filter { !Server.isLoopback($0) }
+        let judged: [String] = reachable.isEmpty ? hosts : reachable
+        guard let host = judged.first(where: { !["::", wildcard, self.text].contains($0) }) else { return nil }
+        let needed = self.isIPv6 ? "[::]" : wildcard
+        return """
+            this node will not hold \(self.text), because it listens for clients only on \(host). Use \(needed) in \
+            redis.listen, and in any postgres.listen and s3.listen, and restart the node.
+            """
+    }
 
     /// This machine's interface whose subnet has it. Nil also if it is the interface's own or its broadcast address.
     var interface: String? {

@@ -24,10 +24,17 @@ extension ServerConfiguration {
             )
         }
         let isOwnPort = address.port != 0 && (self.ports.map(\.port) + [self.peerPort]).contains(address.port)
+        let listeners: [String] = FloatingAddress.listeners.map(\.rawValue)
+        let hosts: [String] = self.ports.filter { listeners.contains("\($0.name).listen") }.map(\.host)
+        let objection = self.floatingAddress.flatMap(FloatingAddress.init)?.objection(toListeningOn: hosts)
         self.monitor = monitor
         self.onOpen = { [options, floating = self.floatingAddress, before = self.onOpen] logger in
             try await before?(logger)
-            if let floating { ServingPulse.start(for: floating, by: monitor) }
+            if let objection {
+                logger.warning("\(objection)")
+            } else if let floating {
+                ServingPulse.start(for: floating, by: monitor)
+            }
             var reason = "another listener of this node has that port"
             if isRequired || !isOwnPort {
                 do {

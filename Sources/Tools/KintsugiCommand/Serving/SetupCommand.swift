@@ -219,6 +219,8 @@ struct SetupCommand: ParsableCommand {
         guard let text = settings[.floatingAddress] ?? seed.floatingAddress, text != "none" else { return nil }
         guard let address = FloatingAddress(text), !seed.nodes.contains(where: { FloatingAddress($0.host) == address })
         else { throw .configuration("floating-address '\(text)' is not \(FloatingAddress.form).") }
+        let hosts: [String] = FloatingAddress.listeners.compactMap { settings[$0] }.compactMap { HostPort($0)?.host }
+        if let objection = address.objection(toListeningOn: hosts) { note("Warning: \(objection)") }
         guard let interface = address.interface else {
             note("Warning: this machine will never hold \(text), which is no free address of any of its subnets.")
             return nil
