@@ -108,7 +108,8 @@ extension ServerTests {
             #expect(lost[0].statements[1] == #"INSERT INTO "note" ("about", "data") VALUES (2, '\x01ff');"#)
             #expect(
                 lost[0].statements[0].hasPrefix(
-                    #"UPDATE "account" SET "balance" = 90, "share" = 0.5 WHERE "id" = 1 AND"#))
+                    #"UPDATE "account" SET "balance" = 90 WHERE "id" = 1 AND "name" = 'ada' AND "balance" = 100 AND "share" = 0.5;"#
+                ))
             let before = try all()
             #expect(before != wanted)
             #expect(try await shop.replay(lost, isDry: true) == 6)
@@ -167,6 +168,37 @@ extension ServerTests {
             #expect(try all() == [])
             #expect(try await shop.replay(lost) == 5)
             #expect(try all() == wanted && wanted.count > 10)
+        }
+    }
+
+    @Test func aReplayTellsNullFromTheDefaultOfAnAddedColumn() async throws {
+        try await Self.withShop { shop in
+            try shop.run(
+                "create table t(id int primary key, v int)", "insert into t select generate_series(1, 4), 0",
+                "alter table t add s text default 'new'", "update t set s = null where id = 4")
+            let lost = try shop.lose {
+                try shop.run(
+                    "update t set v = 1 where id = 1", "delete from t where id = 2", "update t set v = 1 where id = 3",
+                    "update t set s = default where id = 4")
+            }
+            try shop.run("update t set s = null where id < 3")
+            #expect(try await shop.replay(lost) == 2)
+            #expect(try shop.rows("select * from t order by id") == ["1 0 null", "2 0 null", "3 1 new", "4 0 new"])
+        }
+    }
+
+    @Test func rowsWithAnAddedGeneratedColumnAreReplayed() async throws {
+        try await Self.withShop { shop in
+            try shop.run(
+                "create table t(id serial primary key, v int)", "insert into t(v) values (1), (2)",
+                "alter table t add twice int generated always as (2 * v) stored",
+                "alter table t add s text default 'new'")
+            let lost = try shop.lose {
+                try shop.run(
+                    "insert into t(v, s) values (3, 'x')", "delete from t where id = 2", "update t set v = v + 1")
+            }
+            #expect(try await shop.replay(lost) == 3)
+            #expect(try shop.rows("select * from t order by id") == ["1 2 4 new", "3 4 8 x"])
         }
     }
 

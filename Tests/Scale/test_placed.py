@@ -1,3 +1,5 @@
+import os
+import signal
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import psycopg
@@ -45,6 +47,24 @@ def test_a_relayed_session_has_its_users_rights_and_can_be_cancelled(cluster):
         session.execute("insert into t values (2)")
     cluster.start(holder)
     assert connect(cluster, "relayed", node).execute("select n from t").fetchall() == [(1,)]
+
+
+@pytest.mark.long
+def test_a_relayed_session_loses_its_locks_if_its_node_freezes(cluster):
+    (holder,) = space(cluster, "create jobs --kind database --copies 1")["nodes"]
+    node = holder % 3 + 1
+    relayed, direct = connect(cluster, "jobs", node), connect(cluster, "jobs", holder)
+    direct.execute("create table t (n int); insert into t values (1)")
+    relayed.execute("begin; select pg_advisory_lock(1); select * from t for update skip locked")
+    os.kill(cluster.pid(node), signal.SIGSTOP)
+    try:
+        eventually("the lock", lambda: direct.execute("select pg_try_advisory_lock(1)").fetchone()[0])
+        direct.execute("delete from t")
+    finally:
+        os.kill(cluster.pid(node), signal.SIGCONT)
+    with pytest.raises(psycopg.OperationalError):
+        relayed.execute("commit")
+    assert connect(cluster, "jobs", node).execute("select n from t").fetchall() == []
 
 
 def test_a_copy_goes_after_its_transactions_and_can_return(cluster):

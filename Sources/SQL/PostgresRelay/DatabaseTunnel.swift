@@ -8,7 +8,7 @@ package final class DatabaseTunnel: SessionTunnel {
     private let port: TunnelPort
     private let node: Int
     private let advertisedHost: String
-    private let accept = Mutex<(@Sendable (Int32, RelayedLogin) -> Void)?>(nil)
+    private let host = Mutex<SessionHost?>(nil)
     /// By their `BackendKeyData`.
     private let sessions = Mutex<[[UInt8]: (holder: DatabaseHolder, login: RelayedLogin)]>([:])
 
@@ -20,19 +20,18 @@ package final class DatabaseTunnel: SessionTunnel {
 
     // MARK: At the holder
 
-    package func listen(_ accept: @escaping @Sendable (Int32, RelayedLogin) -> Void) throws -> (host: String, port: Int)
-    {
-        self.accept.withLock { $0 = accept }
+    package func listen(for host: SessionHost) throws -> (host: String, port: Int) {
+        self.host.withLock { $0 = host }
         return (self.advertisedHost, try self.port.open())
     }
 
-    package func admit(_ login: RelayedLogin) -> ((Wire) throws -> Void)? {
-        guard let accept = self.accept.withLock({ $0 }) else { return nil }
+    package func admit(_ login: RelayedLogin, from node: Int) -> ((Wire) throws -> Void)? {
+        guard let host = self.host.withLock({ $0 }) else { return nil }
         return { client in
             var ends: [Int32] = [-1, -1]
             guard socketpair(AF_UNIX, Wire.streamType, 0, &ends) == 0 else { throw Failure(call: "socketpair") }
-            accept(ends[0], login)
-            Relay(client: client, server: Wire(socket: ends[1]), isWanted: { true }).run()
+            host.accept(ends[0], login)
+            Relay(client: client, server: Wire(socket: ends[1]), isWanted: { host.reaches(node) }).run()
             client.linger()
         }
     }

@@ -72,19 +72,12 @@ extension DatabaseSession {
     }
 
     private func carryOut(_ change: KeptTransaction.Change) throws {
-        let columns = try self.connection!.columns(of: change.table)
         var values: [SQLValue] = []
         func parameter(_ value: SQLValue) -> String {
             values.append(value)
             return "?"
         }
-        let text = change.statement(parameter) { name, value in
-            // Of a row that is older than a column SQLite tells NULL there, where queries find the default.
-            guard value == .null, let other = columns.first(where: { $0.name == name })?.defaultValue else {
-                return "\(quoted(name)) IS \(parameter(value))"
-            }
-            return "coalesce(\(quoted(name)), \(other)) IS (\(other))"
-        }
+        let text = change.statement(parameter) { name, value in "\(quoted(name)) IS \(parameter(value))" }
         // A table without a key may have the same row twice.
         try self.run(text + (change.old.isEmpty ? "" : " LIMIT 1"), values)
     }

@@ -146,7 +146,7 @@ extension KeptTransaction.Change {
             let (names, values) = (self.columns.map(name), self.new.map(value))
             return "INSERT INTO \(table) (\(names.joined(separator: ", "))) VALUES (\(values.joined(separator: ", ")))"
         }
-        // An old NULL may stand for the column's default: see `DatabaseSession.carryOut`.
+        // In rows that were saved before 0.9.0, an old NULL may stand for the column's default.
         let changed = self.new.indices.filter { self.new[$0] != self.old[$0] || self.old[$0] == .null }
         let settings = (changed.isEmpty ? Array(self.new.indices.prefix(1)) : changed).map {
             "\(name(self.columns[$0])) = \(value(self.new[$0]))"

@@ -5,8 +5,8 @@ import SQLText
 /// Writes down which rows the transactions of a connection change: see `KeptTransaction`.
 final class RowWatcher {
     private let connection: SQLiteConnection
-    /// With the values of all columns, and their bytes together with those of all before.
-    private var changes: [(table: String, old: [SQLValue], new: [SQLValue], bytes: Int)] = []
+    /// With the values of the stored columns, and their bytes together with those of all before. Nil: the row is older than the column.
+    private var changes: [(table: String, old: [SQLValue?], new: [SQLValue?], bytes: Int)] = []
     /// How many changes there were at each open savepoint.
     private var savepoints: [Int] = []
     /// SQLite's number for the schema that `checksum` and `columns` are of.
@@ -36,17 +36,24 @@ final class RowWatcher {
         var bytes = self.bytes
         guard bytes <= KeptTransaction.maxBytes else { return }
         let handle = self.connection.handle
-        func row(_ get: (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Int32) -> [SQLValue] {
-            (0..<sqlite3_preupdate_count(handle)).map { column in
+        func row(_ get: (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Int32) -> [SQLValue?] {
+            var values: [SQLValue?] = []
+            for column in 0..<sqlite3_preupdate_count(handle) {
                 var value: OpaquePointer?
-                guard get(handle, column, &value) == SQLITE_OK, let value else {
+                let result = get(handle, column, &value)
+                // A virtual column, which comes last or in its place, depending on SQLite's version.
+                if result == SQLITE_RANGE { continue }
+                guard result == SQLITE_OK, let value else {
                     bytes += KeptTransaction.maxBytes + 1
-                    return .null
+                    break
                 }
                 let isLong = [SQLITE_TEXT, SQLITE_BLOB].contains(sqlite3_value_type(value))
                 bytes += 9 + (isLong ? Int(sqlite3_value_bytes(value)) : 0)
-                return bytes > KeptTransaction.maxBytes ? .null : SQLValue(value)
+                guard bytes <= KeptTransaction.maxBytes else { break }
+                // SQLite hands out one shared NULL for all values that do not exist, and never for a stored one.
+                values.append(value == sqlite3_column_value(nil, 0) ? nil : SQLValue(value))
             }
+            return values
         }
         let old = action == SQLITE_INSERT ? [] : row(sqlite3_preupdate_old)
         let new = action == SQLITE_DELETE ? [] : row(sqlite3_preupdate_new)
@@ -71,7 +78,8 @@ final class RowWatcher {
 
     /// After SQLite's COMMIT.
     func end() -> KeptTransaction {
-        guard let changes = self.take(), self.connection.file.schema == self.schema,
+        defer { self.changes = [] }
+        guard self.connection.file.schema == self.schema, let changes = self.take(),
             let checksum = self.checksum ?? (try? self.connection.schemaChecksum())
         else { return KeptTransaction() }
         self.checksum = checksum
@@ -84,15 +92,35 @@ final class RowWatcher {
         guard self.bytes <= KeptTransaction.maxBytes else { return nil }
         var kept: [KeptTransaction.Change] = []
         for (table, old, new, _) in self.changes {
-            // SQLite does not tell in which order it hands out columns where some are in no row.
-            guard let columns = self.columns[table] ?? (try? self.connection.columns(of: table)),
-                columns.count == max(old.count, new.count), !columns.contains(where: \.isVirtual)
+            guard let all = self.columns[table] ?? (try? self.connection.columns(of: table)),
+                // Some versions of SQLite misplace a key that follows a virtual column.
+                !all.drop(while: { !$0.isVirtual }).contains(where: \.isKey)
             else { return nil }
-            self.columns[table] = columns
-            func given<Value>(_ all: [Value]) -> [Value] { zip(all, columns).filter { !$1.isComputed }.map(\.0) }
-            kept.append(.init(table: table, columns: given(columns).map(\.name), old: given(old), new: given(new)))
+            self.columns[table] = all
+            let stored = all.filter { !$0.isVirtual }
+            guard let old = self.given(old, in: stored), let new = self.given(new, in: stored) else { return nil }
+            kept.append(.init(table: table, columns: stored.filter { !$0.isComputed }.map(\.name), old: old, new: new))
         }
         return kept
+    }
+
+    /// The values that are not computed, as a query reads them. Nil: they are not known.
+    private func given(_ row: [SQLValue?], in columns: [TableColumn]) -> [SQLValue]? {
+        guard row.isEmpty || row.count == columns.count else { return nil }
+        var values: [SQLValue] = []
+        for (value, column) in zip(row, columns) where !column.isComputed {
+            guard let known = value ?? (try? self.valueInOlderRows(of: column)) else { return nil }
+            values.append(known)
+        }
+        return values
+    }
+
+    /// A new default rewrites the rows, so this one is a constant, unless the column was made an identity.
+    private func valueInOlderRows(of column: TableColumn) throws -> SQLValue {
+        guard let sql = column.defaultValue, !sql.hasPrefix("nextval("),
+            let query = try self.connection.prepare("SELECT \(sql)"), try query.step()
+        else { return .null }
+        return query[column: 0]
     }
 }
 
@@ -103,6 +131,7 @@ struct TableColumn {
     var isComputed: Bool
     /// Computed whenever it is read.
     var isVirtual: Bool
+    var isKey: Bool
 }
 
 extension SQLiteConnection {
@@ -125,8 +154,9 @@ extension SQLiteConnection {
             let hidden = query[column: 6]
             columns.append(
                 TableColumn(
-                    name: name, defaultValue: value, isComputed: hidden != .integer(0), isVirtual: hidden == .integer(2)
-                ))
+                    name: name, defaultValue: value, isComputed: hidden != .integer(0),
+                    isVirtual: hidden == .integer(2),
+                    isKey: query[column: 5] != .integer(0)))
         }
         return columns
     }

@@ -92,10 +92,12 @@ package final class PostgresSpaces: SpaceServer {
 
     /// The port opens with the first database that is not on all nodes.
     private func takeRelayedSessions() {
-        guard self.relayPort != .open, self.node.hasPlacedDatabases, let server = self.running?.server,
+        guard self.relayPort != .open, self.node.hasPlacedDatabases, let (server, databases) = self.running,
             let tunnel = self.router?.tunnel
         else { return }
-        self.serverLoop.submit { try tunnel.listen { server.adopt($0, $1) } }.hop(to: self.loop).assumeIsolated()
+        let host = SessionHost(
+            accept: { server.adopt($0, $1) }, reaches: { databases.reaches(NodeID(UInt32(clamping: $0))) })
+        self.serverLoop.submit { try tunnel.listen(for: host) }.hop(to: self.loop).assumeIsolated()
             .whenComplete { outcome in
                 switch outcome {
                 case .success(let address):

@@ -95,9 +95,11 @@ final class SpaceDatabases: DatabaseDirectory {
 
     private func holder(at host: NodeID) -> DatabaseHolder? {
         self.node.value.relayAddress(of: host).map { address in
-            DatabaseHolder(address: address) { self.silence.withLock { $0[host] ?? 0 } < Self.maxSilence }
+            DatabaseHolder(address: address) { self.reaches(host) }
         }
     }
+
+    func reaches(_ node: NodeID) -> Bool { self.silence.withLock { $0[node] ?? 0 } < Self.maxSilence }
 
     /// On the core loop, once a second.
     func countSilence() {

@@ -41,7 +41,9 @@ package struct StockPostgresService: Service {
             host: self.address?.host ?? configuration.peerHost, ports: self.address.map { [$0.port] } ?? usual + [0],
             keys: context.peerKeys, encryption: configuration.peerEncryption, logger: context.logger
         ) { request in
-            if let login = request.login { return self.sessions.databases.withLock { $0 }?.admit(login) }
+            if let login = request.login {
+                return self.sessions.databases.withLock { $0 }?.admit(login, from: request.node)
+            }
             return self.sessions.admit(request)
         }
         let ownHost = self.address.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0.host }
