@@ -25,7 +25,7 @@ package struct Filing: Equatable, Sendable {
 package struct FactList<Element: Fact>: Equatable, Sendable {
     package internal(set) var all: [Element] = []
     /// The latest time of a fact that had to make room. Older ones are not taken, because they may be repeats.
-    var horizon: WallTime?
+    package internal(set) var horizon: WallTime?
 
     package subscript(key: Element.Key) -> Element? { self.index(of: key).map { self.all[$0] } }
 

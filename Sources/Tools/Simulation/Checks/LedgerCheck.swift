@@ -130,13 +130,20 @@ final class LedgerCheck: WorldPart {
         try require(
             lost <= admitted.bound || ledger.closed.contains { $0.cause == .rolledBack }, .lossesCovered,
             "\(lost) writes are lost; \(admitted.text)")
-        for request in self.requests where request.life == self.nodes[request.node].life {
-            try require(self.isRecorded(request, in: ledger), .interruptionsRecorded, "\(request)")
+        let requests = self.requests.filter { $0.life == self.nodes[$0.node].life }
+        let totals = ledger.availability.totals(of: .default, days: 1, now: core.ledgerTime)
+        let failed = requests.count(where: \.hasFailed)
+        for request in requests where !self.isRecorded(request, in: ledger) {
+            // Of a fact that has made room, only the totals remain.
+            try require(
+                ledger.facts.interruptions.horizon != nil && totals.refused >= failed
+                    && totals.longestWait + self.slack(of: request) >= request.wait,
+                .interruptionsRecorded, "\(request); \(failed) failed; \(totals)")
         }
         for node in self.present {
             let keys =
                 node.notedFacts.conditions.all.filter { !core.hasLegacyRecord(of: $0) }.map(\.key)
-                + node.notedFacts.interruptions.all.map(\.key)
+                + node.notedFacts.subtracting(ledger.facts).interruptions.all.map(\.key)
             let lacking = keys.filter {
                 $0.time.nanoseconds > ledger.since!.nanoseconds + .seconds(1) && ledger.facts.conditions[$0] == nil
                     && ledger.facts.interruptions[$0] == nil
@@ -155,11 +162,14 @@ final class LedgerCheck: WorldPart {
         }
     }
 
-    private func isRecorded(_ request: Request, in ledger: Ledger) -> Bool {
-        // A wait is measured at ticks until it is an interruption, and a stall below half a second goes unnoticed.
-        let slack =
-            Nanoseconds.milliseconds(self.schedule.model[.pause] > 0 || self.nodes[request.node].wasPaused ? 550 : 50)
+    /// A wait is measured at ticks until it is an interruption, and a stall below half a second goes unnoticed.
+    private func slack(of request: Request) -> Nanoseconds {
+        Nanoseconds.milliseconds(self.schedule.model[.pause] > 0 || self.nodes[request.node].wasPaused ? 550 : 50)
             + request.wait / 5
+    }
+
+    private func isRecorded(_ request: Request, in ledger: Ledger) -> Bool {
+        let slack = self.slack(of: request)
         let isLong = request.wait >= ServiceInterruption.threshold + slack
         return !request.hasFailed && !isLong
             || ledger.facts.interruptions.all.contains { fact in
