@@ -14,6 +14,10 @@ package struct Survivor: Sendable {
     package private(set) var groups: [RecoveredGroup]
     /// With which `default` was founded.
     package let strategy: Strategy
+    /// The cluster's first nodes; nil if the seed cannot be read.
+    package let founders: [MemberID]?
+    /// Why its journal may lack more than its groups can tell.
+    package let damage: String?
     /// Of the seed that it was formatted from; nil if that cannot be read.
     package let clusterKey: [UInt8]?
     /// The cluster's certificate authority, as it last knew it.
@@ -35,8 +39,10 @@ package struct Survivor: Sendable {
             self.clusterKey = seed?.key
             self.authority = seed.map { DataDirectory.present($0, path: path).authority } ?? .init()
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
-            self.groups = try Journal.recover(directory: path + "/journal", identity: identity.journal).0.groups
-                .filter { !$0.isDropped }
+            self.founders = seed?.peers.map(\.member)
+            let journal = try Journal.recover(directory: path + "/journal", identity: identity.journal).0
+            self.groups = journal.groups.filter { !$0.isDropped }
+            self.damage = journal.lost
             var runs =
                 PeerRuns.read(copies: Salvage.runFiles.compactMap { try? Files.read(path + "/" + $0) }).runs
                 ?? PeerRuns()
@@ -139,6 +145,22 @@ package enum Salvage {
                 unlink(directory + name)
             }
             try Files.syncDirectory(directory)
+        }
+
+        /// The blocks of a state without pages take the place of the group's snapshot and log.
+        package mutating func replace(_ id: GroupID, with blocks: [[UInt8]], at mark: SnapshotMark) throws {
+            var group = RecoveredGroup(group: id)
+            group.hardState = self.groups.first { $0.group == id }?.hardState ?? .initial
+            group.snapshot = mark
+            try self.remove(id)
+            var bytes = SnapshotFormat.header(mark)
+            var framing = SnapshotFraming(header: bytes)
+            for block in blocks { bytes += framing.frame(block) }
+            let directory = self.path + "/snapshots"
+            try Files.replace(
+                "\(directory)/\(SnapshotFormat.name(id, mark.index))", with: bytes + framing.footer,
+                directory: directory)
+            self.groups.insert(group, at: 0)
         }
 
         /// Its blocks; empty if the group has no snapshot.

@@ -264,7 +264,7 @@ package final class PastCluster {
         for copy in self.copies { try copy.complete(&draft, isDurable: self.purpose.isRecovery) }
         let master = self.plan.parts[0].backup.bases.masterKey
         let catalog = try CatalogSalvage(
-            draft, strategy: self.plan.archive.founding.strategy,
+            draft, strategy: self.plan.archive.founding.strategy, founders: self.plan.archive.founding.founders,
             derivedMasterKey: S3Key(id: master.access_key, secret: master.secret_key))
         var commands = [CatalogCommand.backups(self.record(after: catalog.backups))]
         for space in catalog.spaces where !space.isHidden && space.group.id != .default && !draft.has(space.group.id) {

@@ -136,7 +136,9 @@ struct RecoverCommand: ParsableCommand {
         var findings = Findings()
         let masterKey = ([best] + all).compactMap(\.clusterKey).first.map(S3Key.init(clusterKey:))
         for survivor in all { draft.offer(survivor.authority) }
-        let catalog = try CatalogSalvage(draft, strategy: best.strategy, derivedMasterKey: masterKey)
+        let founders: [MemberID] = ([best] + all).compactMap(\.founders).first ?? [best.identity.member]
+        let catalog = try CatalogSalvage(
+            draft, strategy: best.strategy, founders: founders, derivedMasterKey: masterKey)
         let backups = SurvivorBackups(catalog.backups)
         findings.warnings = backups.warnings(for: all, of: best.identity.cluster)
         try catalog.complete(
@@ -145,6 +147,12 @@ struct RecoverCommand: ParsableCommand {
         if !catalog.keepsMasterKey {
             findings.warnings.append(
                 "No survivor's seed can be read, so the S3 master key changes: see `kintsugi files env`.")
+        }
+        for survivor in all {
+            guard let damage = survivor.damage else { continue }
+            findings.warnings.append(
+                "The journal in \(survivor.path) is damaged (\(damage)), so any space may lack changes that no other survivor has."
+            )
         }
         func checkLog(of group: GroupID, named name: String) {
             guard all.contains(where: { $0.hidesEntries(of: group, among: all) }) else { return }
@@ -155,6 +163,10 @@ struct RecoverCommand: ParsableCommand {
         checkLog(of: .system, named: "the catalog of spaces and users")
         for space in catalog.spaces where !space.isStaged {
             checkLog(of: space.group.id, named: space.name)
+            // A copy that was still waiting for its snapshot would serve as an empty space.
+            if space.kind != .postgres, all.allSatisfy({ $0.end(of: space.group.id).1 == 0 }) {
+                try draft.remove(space.group.id)
+            }
             if !draft.has(space.group.id) {
                 findings.missing.append(space.name)
             } else if space.kind == .postgres {
