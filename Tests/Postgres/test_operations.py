@@ -147,10 +147,12 @@ def test_all_nodes_crash_during_a_transaction_with_many_savepoints(cluster, shop
 def test_settings_restart_the_copies_and_a_bad_one_stops_only_one(shop, refusal):
     shop.alter("--set", "max_connections=210")
     assert [shop.run_directly(node, "show max_connections") for node in shop.roles()] == [["210"]] * 3
+    copies = {path: path.stat().st_ino for path in (shop.path(node) / "data" for node in NODES)}
     assert "absent" in refusal("space", "alter", "shop", "--set", "shared_preload_libraries=absent")
     shop.run("insert into t values (1)")
     assert "shared_preload_libraries" not in shop.info()["postgres"]["settings"]
     assert len(shop.roles()) == 3
+    assert {path: path.stat().st_ino for path in copies} == copies, "a sound copy was cloned"
 
 
 def test_copies_come_and_go(create):

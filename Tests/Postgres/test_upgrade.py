@@ -285,6 +285,23 @@ def test_indexes_agree_with_their_tables_after_an_upgrade(cluster, subtests, loc
 
 
 @with_newer
+def test_indexes_follow_the_new_stemmers_and_accent_rules(cluster):
+    shop = old_space(cluster, "--copies=1", "--extensions", "unaccent")
+    # Hides a change of ICU, which would rebuild them anyway.
+    shop.run_directly(shop.roles()[0], 'alter collation "sv-x-icu" rename to hidden')
+    matches = "to_tsvector('english', s) @@ plainto_tsquery('english', 'added')"
+    shop.run(f"""create function plain(text) returns text immutable return unaccent($1);
+        create table x as select 'added 1½' as s; create table y as table x; create index on y (s) where {matches};
+        create index on x (plain(s)); create index on x using gin (to_tsvector('english', s));
+        insert into y values ('add')""")
+    upgrade(shop)
+    for rows in f"x where {matches}", f"y where {matches}", "x where plain(s) = plain('added 1½')":
+        query = f"select count(*) from {rows}"
+        scanned = shop.run(query, options="-cenable_indexscan=off -cenable_bitmapscan=off")
+        assert shop.run(query, options="-cenable_seqscan=off") == scanned
+
+
+@with_newer
 def test_an_upgrade_leaves_no_row_in_the_wrong_partition(cluster):
     shop = old_space(cluster, "--copies=1", "--locale", "en-US")
     shop.run(f"""{WORDS}; create table x (s varchar) partition by range (s);

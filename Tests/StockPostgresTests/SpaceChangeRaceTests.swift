@@ -45,6 +45,17 @@ struct SpaceChangeRaceTests {
         }
     }
 
+    @Test(arguments: ["out of memory", "another problem"])
+    func anEarlierProblemNeitherKeepsBadSettingsNorRefusesGoodOnes(problem: String) {
+        for isBad in [true, false] {
+            let space = ScriptedSpace()
+            space.fragile = isBad ? [3] : []
+            space.report(3) { $0.problem = problem }
+            #expect((self.alter(space) != nil) == isBad)
+            #expect(space.record.specification?.settings.isEmpty == isBad)
+        }
+    }
+
     @Test func settingsThatACopyCannotStartWithAreTakenBack() {
         ScriptedSpace.atEachStep({ $0.failOver(to: 2) }) { space, _ in
             space.fragile = [3]

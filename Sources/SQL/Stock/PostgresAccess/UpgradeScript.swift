@@ -67,12 +67,13 @@ package enum UpgradeScript {
         UPDATE pg_proc SET proconfig = settings || proconfig WHERE oid = ANY (lent);
         """
 
+    /// Functions such as `to_tsvector` and `unaccent` change their results between versions, and any other may call them.
     /// From version 18 on, text search and trigrams follow the database's ICU locale.
     private static let rebuildIndexes = """
         FOR item IN SELECT c.oid::regclass AS name FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = relam
           WHERE relkind = 'i' AND indisvalid AND c.oid >= 16384 AND (here.datlocprovider = 'i' AND amname IN ('gin', 'gist')
-            OR changed <> '{}' AND (indcollation::oid[] && changed OR indclass::oid[] && containers
-              OR indexprs IS NOT NULL OR indpred IS NOT NULL)
+            OR indexprs IS NOT NULL OR indpred::text ~ 'FUNCEXPR'
+            OR changed <> '{}' AND (indcollation::oid[] && changed OR indclass::oid[] && containers OR indpred IS NOT NULL)
             -- The catalog's own collations have forgotten their old versions.
             OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = ANY (indcollation) AND collprovider = 'i'))
         LOOP EXECUTE format('REINDEX INDEX %s', item.name); END LOOP;

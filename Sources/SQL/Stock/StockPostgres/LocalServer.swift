@@ -11,9 +11,11 @@ import Replication
 final class LocalServer {
     let space: PostgresSpace
     var directory: CopyDirectory { self.space.directory }
-    var specification: Specification
+    var specification: Specification {
+        didSet { if self.specification.settingsVersion != oldValue.settingsVersion { self.failedStarts = 0 } }
+    }
     var installations: [Installation]
-    /// Since it last replayed all its WAL.
+    /// Since it last replayed all its WAL, or got other settings.
     var failedStarts = 0
     /// A rewind would not do.
     var needsClone = false
@@ -41,6 +43,12 @@ final class LocalServer {
         return self.directory.version(of: "data").flatMap { $0 == self.specification.version ? nil : $0 }
     }
 
+    /// Settings that the primary has not taken are a likelier cause than the data, so `SpaceChange` gets time to take them back.
+    private var maxFailedStarts: Int {
+        let record = self.space.record
+        return record.nodes[record.primary]?.settingsVersion == self.specification.settingsVersion ? 2 : 6
+    }
+
     // MARK: Looking
 
     /// Throws if the server has failed, and kills what is left of it.
@@ -51,7 +59,7 @@ final class LocalServer {
         }
         guard let running else {
             guard self.directory.has("data"), !self.directory.has(.rewinding) else { return .missing }
-            return self.failedStarts >= 2 || self.needsClone ? .unusable : .stopped
+            return self.failedStarts >= self.maxFailedStarts || self.needsClone ? .unusable : .stopped
         }
         do {
             try self.look(at: running)

@@ -158,22 +158,32 @@ struct SpaceChange {
         }
     }
 
-    /// Until all copies that are up serve with the current settings, or one has a new problem.
+    /// Until all copies that are up serve with the current settings, or one has a new problem, or keeps an old one to the end.
     private func awaitCopies() throws {
-        let troubled = self.space.record.nodes.filter { $0.value.problem != nil && $0.value.port != 0 }.keys
+        let before = self.space.record
+        // The change may be what lets the space start again.
+        let isRescue = before.phase != .serving
         var problem: String?
-        try self.wait("for the copies") { record, available in
-            let holders = record.holders.filter(available.contains)
-            problem =
-                holders.filter { !troubled.contains($0) }.compactMap { node in
-                    record.nodes[node]?.problem.map { "node \(node): \($0)" }
-                }.first
-            return problem != nil
-                || record.phase == .serving
-                    && holders.allSatisfy {
-                        record.isInService($0)
-                            && record.nodes[$0]?.settingsVersion == record.specification?.settingsVersion
-                    }
+        do {
+            try self.wait("for the copies") { record, available in
+                let holders = record.holders.filter(available.contains)
+                problem = nil
+                for node in holders {
+                    guard let current = record.nodes[node]?.problem else { continue }
+                    let earlier: String? = before.nodes[node]?.port == 0 ? nil : before.nodes[node]?.problem
+                    if isRescue, earlier != nil { continue }
+                    problem = "node \(node): \(current)"
+                    if current != earlier { return true }
+                }
+                let isDone = holders.allSatisfy {
+                    record.isInService($0) && record.nodes[$0]?.settingsVersion == record.specification?.settingsVersion
+                }
+                guard isDone, record.phase == .serving else { return false }
+                problem = nil
+                return true
+            }
+        } catch {
+            if problem == nil { throw error }
         }
         if let problem { throw AdminError.refused(problem) }
     }
