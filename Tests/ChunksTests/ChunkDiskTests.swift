@@ -57,6 +57,27 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         try ChunkDisk(directory: directory, key: key, segmentBytes: 1 << 20) { 0 }
     }
 
+    @Test func onlySoMuchWaitsForADiskThatHangs() async throws {
+        try await withDirectory { directory in
+            let disk = try self.disk(directory)
+            defer { disk.close() }
+            let backlog = ChunkBacklog(maxBytes: 5000)
+            @Sendable func write(_ number: UInt32, then next: @escaping @Sendable () -> Void) {
+                let new = Contents(number, count: 5000)
+                backlog.write(new.chunk, new.bytes, sums: new.sums, in: group, for: .upload, to: disk) { _ in next() }
+            }
+            await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+                // The disk's thread stands still while it reports a chunk.
+                write(0) {
+                    write(1) { write(3) { continuation.resume() } }
+                    write(2) {}
+                }
+            }
+            let numbers: [UInt32] = await disk.whenScanned().map { $0.number }
+            #expect(numbers == [0, 1, 3])
+        }
+    }
+
     @Test(arguments: ["", "/00000001.chunks"]) func nothingIsWrittenToADeletedFile(deleted: String) async throws {
         try await withDirectory { directory in
             let (before, after) = (Contents(0, count: 5000), Contents(1, count: 5000))

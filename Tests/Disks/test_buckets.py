@@ -217,6 +217,22 @@ def test_a_mount_gives_back_room_and_works_at_the_quota(tmp_path):
                 (folder / str(key)).unlink()
 
 
+@pytest.mark.long
+def test_writers_go_around_two_failed_disks_of_five(tmp_path):
+    with on_small_disks(tmp_path, range(1, 6)) as cluster:
+        space(cluster, "create photos --kind files --copies 3")
+        s3 = Bucket(cluster, "photos").client(1)
+        eventually("the first object", lambda: put(s3, "first", MIB) == 200)
+        eventually("the slots", lambda: space(cluster, "show photos")["settled"])
+        for node in (4, 5):
+            chunks = cluster.data(node) / "chunks"
+            chunks.rename(chunks.with_name("unreachable"))
+            chunks.touch()
+        for key in range(3):
+            assert put(s3, key, 6 * MIB) == 200
+            assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key, 6 * MIB)
+
+
 def test_writers_and_moves_go_around_two_full_disks_of_five(tmp_path):
     with on_small_disks(tmp_path, range(1, 6)) as cluster:
         space(cluster, "create photos --kind files --copies 3")

@@ -220,6 +220,17 @@ import Testing
         #expect(self.record.primary == b && self.record.mayHaveAcknowledged(surplusOf: 2, at: a))
     }
 
+    @Test mutating func aRecoveryWaitsForACopyThatReplays() {
+        self.depose()
+        self.step(b, at: 20)
+        #expect(self.record.mayHaveMore(a, than: b) && self.record.mayHaveMore(c, than: b))
+        self.report(a) { $0.abstainsIn = 3 }
+        self.record.apply(.diagnose(node: c, condition: Condition(isHung: true)))
+        for node in 1...4 { #expect(!self.record.mayHaveMore(node, than: b)) }
+        self.record.fenced[c] = WALPosition(timeline: 2, lsn: 21)
+        #expect(self.record.mayHaveMore(c, than: b) && !self.record.mayHaveMore(b, than: c))
+    }
+
     @Test func aNodeThatWasFrozenDoesNotTakeItsCopyForHung() {
         var triage = Triage(node: a)
         triage.observe(probes: 1, room: .ample, now: self.now)

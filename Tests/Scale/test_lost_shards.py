@@ -95,6 +95,20 @@ def test_a_shard_without_a_copy_starts_empty_and_the_copy_is_set_aside(cluster, 
     assert eventually("a restart", lambda: succeeds(lambda: client.get("b"))) == "new"
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["postgres", "files"])
+def test_a_recovery_keeps_a_disk_with_contents_outside_the_log(cluster, kind):
+    cluster.start(*NODES)
+    shards = space(cluster, "create s --shards 3 --copies 1")["shards"]
+    dead = space(cluster, f"create other --kind {kind} --copies 1")["nodes"][0]
+    eventually("its placement", lambda: space(cluster, "show other")["settled"])
+    (shard,) = (each["name"] for each in shards if each["nodes"] == [dead])
+    cluster.kill(dead)
+    eventually("the outage", lambda: not all(each.get("leader") for each in space(cluster, "show s")["shards"]))
+    outcome = cluster.ask("space", "recover", shard, "--from", str(dead % 3 + 1), "--accept-loss", "--stopped")
+    assert (outcome["aside"], outcome.get("copy_aside")) == ([], [dead])
+
+
 @pytest.mark.parametrize("master", ["leader", pytest.param("sticky", marks=pytest.mark.long)])
 def test_sentinels_name_a_master_while_default_is_down(cluster, master):
     cluster.listeners = ["sentinel"]

@@ -16,6 +16,8 @@ package protocol SupervisingService: RunningService {
     func settings(of space: GroupID) -> SpaceSettings
     func transfer(_ space: GroupID, to node: Int?) -> Result<AdminResponse, AdminError>
     func copy(of space: GroupID) -> SpaceCopy
+    /// Why the space must not continue from this node's copy. The nodes in `compared` have answered the operator.
+    func refusal(toRecover space: GroupID, compared: [Int]) -> String?
     func recover(_ space: GroupID, _ completion: @escaping AdminCompletion)
     /// Has that node's copy cloned again. Completes with nil once that is decided.
     func rebuild(_ space: GroupID, on node: Int, _ done: @escaping (AdminError?) -> Void)

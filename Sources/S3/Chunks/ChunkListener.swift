@@ -11,6 +11,7 @@ import Synchronization
 final class ChunkListener: Sendable {
     private let loop: any EventLoop
     let disk: ChunkDisk
+    let backlog: ChunkBacklog
     let own: ChunkAddressee
     let keys: PeerKeys
     let encryption: PeerEncryption
@@ -27,11 +28,12 @@ final class ChunkListener: Sendable {
     init(
         loop: any EventLoop, disk: ChunkDisk, own: ChunkAddressee, keys: PeerKeys, encryption: PeerEncryption,
         readers: NIOThreadPool,
-        maxUnderWay: Int,
+        maxUnderWay: Int, backlog: ChunkBacklog = ChunkBacklog(maxBytes: ChunkBacklog.minBytes),
         damaged: @escaping @Sendable (Chunk, GroupID, String) -> Void
     ) {
         self.loop = loop
         self.disk = disk
+        self.backlog = backlog
         self.own = own
         self.keys = keys
         self.encryption = encryption
@@ -167,7 +169,7 @@ private final class ChunkAnswerer: ChannelInboundHandler {
             guard bytes.count == chunk.length,
                 ChunkFormat.check(sums, length: bytes.count, disk.key) == chunk.check
             else { return answered(.failed, Array("it was corrupted on its way".utf8), []) }
-            disk.write(chunk, bytes, sums: sums, in: group, for: purpose) { outcome in
+            listener.backlog.write(chunk, bytes, sums: sums, in: group, for: purpose, to: disk) { outcome in
                 switch outcome {
                 case .durable: answered(.done, [], [])
                 case .full(let reason): answered(.failed, CopyFailure(reason, code: .diskFull).encoded, [])

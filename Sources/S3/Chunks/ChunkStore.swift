@@ -38,6 +38,11 @@ package struct ChunkFailure: Error, CustomStringConvertible {
     package var description: String
 }
 
+/// Without these holders, a chunk's slot has no majority.
+private struct FailedHolders: Error {
+    var members: Set<MemberID>
+}
+
 /// Large contents of spaces of files. They go to the disks of all holders, beside the log: on a loop and connections of their
 /// own, so that no cache's write waits behind them. A chunk is durable at a majority, then an entry names it, then the client
 /// has its answer.
@@ -48,6 +53,7 @@ package final class ChunkStore: SpaceServer, Sendable {
     package let name = "files"
     let options: ChunkStoreOptions
     let disk: ChunkDisk
+    private let backlog: ChunkBacklog
     let logger: Logger
     private let loop: any EventLoop
     let chunkLoop: any EventLoop
@@ -105,7 +111,7 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// What they are cut into where there is not.
     package static let blockBytes = ChunkFormat.blockBytes
     static let bringPatience = TimeAmount.seconds(10)
-    /// Slots that a chunk is tried in, while their holders turn out to be full.
+    /// Slots that a chunk is tried in, while their holders turn out to be full or failing.
     private static let maxSlotsTried = 4
     private static let fetchPatience = TimeAmount.seconds(1)
 
@@ -121,6 +127,7 @@ package final class ChunkStore: SpaceServer, Sendable {
         self.rot = rot
         self.options = options
         self.disk = disk
+        self.backlog = ChunkBacklog(maxBytes: max(options.memory, ChunkBacklog.minBytes))
         self.loop = loop
         self.chunkLoop = chunkLoop
         self.logger = logger
@@ -147,7 +154,8 @@ package final class ChunkStore: SpaceServer, Sendable {
         let own = ChunkAddressee(cluster: self.options.cluster, member: self.options.member, run: self.options.run)
         let listener = ChunkListener(
             loop: self.chunkLoop, disk: self.disk, own: own, keys: self.options.keys,
-            encryption: self.options.encryption, readers: self.readers, maxUnderWay: self.options.memory / 8
+            encryption: self.options.encryption, readers: self.readers, maxUnderWay: self.options.memory / 8,
+            backlog: self.backlog
         ) { [weak self] in self?.foundDamage(to: $0.name, in: $1, at: $2) }
         let bound = NIOLoopBound(done, eventLoop: self.loop)
         let shownHost = self.options.host.contains(":") ? "[\(self.options.host)]" : self.options.host
@@ -267,14 +275,21 @@ package final class ChunkStore: SpaceServer, Sendable {
         let check = ChunkFormat.check(sums, length: bytes.count, self.disk.key)
         let isSpread = self.withState { $0.spaces[group]?.placement.isSpread ?? false }
         var slotsLeft = isSpread ? Self.maxSlotsTried : 1
+        var failed: Set<MemberID> = []
         while true {
-            let name = try self.nextName(in: group, for: purpose, bytes: bytes.count)
+            // The last slot waits for its holders, as their failures may pass.
+            let isLast = slotsLeft == 1
+            let name = try self.nextName(in: group, for: purpose, bytes: bytes.count, without: isLast ? [] : failed)
             let chunk = Chunk(name: name, length: UInt32(bytes.count), check: check)
             do {
-                return (chunk, try await self.bring(chunk, bytes, sums, in: group, for: purpose))
+                return (chunk, try await self.bring(chunk, bytes, sums, in: group, for: purpose, insists: isLast))
             } catch {
                 self.settle([chunk], in: group)
                 slotsLeft -= 1
+                if let holders = error as? FailedHolders {
+                    failed.formUnion(holders.members)
+                    continue
+                }
                 guard case FilesFailure.declined(.disksFull) = error else { throw error }
                 if slotsLeft > 0 { continue }
                 if purpose == .upload {
@@ -286,9 +301,12 @@ package final class ChunkStore: SpaceServer, Sendable {
         }
     }
 
-    private func nextName(in group: GroupID, for purpose: ChunkPurpose, bytes: Int) throws(ChunkFailure) -> ChunkName {
+    private func nextName(
+        in group: GroupID, for purpose: ChunkPurpose, bytes: Int, without failed: Set<MemberID>
+    ) throws(ChunkFailure) -> ChunkName {
         let name = self.withState { state in
-            let (placement, reachable) = (state.spaces[group]?.placement ?? Placement(), state.reachable)
+            let placement = state.spaces[group]?.placement ?? Placement()
+            let reachable = state.reachable.filter { !failed.contains($0) }
             let full = state.rooms.full(for: purpose, bytes: ChunkFormat.recordBytes(bytes))
             return state.spaces[group]?.writer.nextName(in: placement, reachable: reachable, full: full)
         }
@@ -305,10 +323,12 @@ package final class ChunkStore: SpaceServer, Sendable {
         }
     }
 
+    /// - Parameter insists: holders that have failed are asked again. Otherwise it throws `FailedHolders`.
     /// - Returns: the placement for which there are enough copies now.
-    func bring(_ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID, for purpose: ChunkPurpose)
-        async throws -> UInt64
-    {
+    func bring(
+        _ chunk: Chunk, _ bytes: [UInt8], _ sums: [UInt32], in group: GroupID, for purpose: ChunkPurpose,
+        insists: Bool = true
+    ) async throws -> UInt64 {
         let contents = ByteBuffer(bytes: bytes)
         let knowsPurposes = self.withState { $0.agreedVersion >= Feature.chunkRooms.version }
         let kind = ChunkFrame.Kind(bringing: knowsPurposes ? purpose : .upload)
@@ -332,7 +352,7 @@ package final class ChunkStore: SpaceServer, Sendable {
             let own = placement.keeps(chunk.name, at: me.node) ? [me] : []
             let copies = CopyCount(CopyTally(of: chunk.name, placement, asked: asked.map(\.holder.member) + own))
             if !own.isEmpty {
-                self.disk.write(chunk, bytes, sums: sums, in: group, for: purpose) { outcome in
+                self.backlog.write(chunk, bytes, sums: sums, in: group, for: purpose, to: self.disk) { outcome in
                     switch outcome {
                     case .durable: copies.made(me)
                     case .full(let reason):
@@ -361,6 +381,10 @@ package final class ChunkStore: SpaceServer, Sendable {
             // But a member that was not asked, as it is busy or has yet to claim a new space, may complete the majority.
             let isFinal = asked.count + own.count >= members.count || reasons.count * 2 >= members.count
             if isFinal, reasons.allSatisfy({ $0.code == .diskFull }) { throw FilesFailure.declined(.disksFull) }
+            let failed = copies.failedMembers
+            guard insists || placement.isEnough(Set(members).subtracting(failed), for: chunk.name) else {
+                throw FailedHolders(members: failed)
+            }
         }
         throw ChunkFailure(
             description:
@@ -438,6 +462,7 @@ package final class ChunkStore: SpaceServer, Sendable {
 private final class CopyCount: Sendable {
     private struct State {
         var tally: CopyTally
+        var failed: Set<MemberID> = []
         var reasons: [CopyFailure] = []
         var waiting: CheckedContinuation<[CopyFailure], Never>?
         var outcome: [CopyFailure]? {
@@ -451,13 +476,18 @@ private final class CopyCount: Sendable {
 
     init(_ tally: CopyTally) { self.state = Mutex(State(tally: tally)) }
 
+    var failedMembers: Set<MemberID> { self.state.withLock { $0.failed } }
+
     func made(_ member: MemberID) { self.answered(by: member, failure: nil) }
     func failed(_ member: MemberID, _ reason: CopyFailure) { self.answered(by: member, failure: reason) }
 
     private func answered(by member: MemberID, failure: CopyFailure?) {
         let waiting = self.state.withLock { state -> (CheckedContinuation<[CopyFailure], Never>, [CopyFailure])? in
             state.tally.answered(by: member, isDurable: failure == nil)
-            if let failure { state.reasons.append(failure) }
+            if let failure {
+                state.reasons.append(failure)
+                state.failed.insert(member)
+            }
             guard let outcome = state.outcome, let waiting = state.waiting else { return nil }
             state.waiting = nil
             return (waiting, outcome)

@@ -30,8 +30,12 @@ extension AdminService {
         case .copy(let name):
             guard let space = space(name) else { return false }
             completion(.success(.spaceCopy(supervisor.copy(of: space.group.id))))
-        case .recover(let name, _):
+        case .recover(let name, let compared):
             guard let space = space(name) else { return false }
+            if let refusal = supervisor.refusal(toRecover: space.group.id, compared: compared) {
+                completion(.failure(.refused(refusal)))
+                return true
+            }
             self.recover(space.group.id, with: supervisor, completion)
         case .upgrade(let name, let version, let isDryRun):
             guard let space = space(name) else { return false }

@@ -75,13 +75,11 @@ package final class Recoverer: CorePart {
         var recovery = Recovery(
             group: group.id, madeOf: record.version, primary: self.turn.present,
             end: GroupRecord.LogEnd(index: group.replica.lastIndex, term: group.replica.lastTerm), lost: others)
-        let waiting = self.spaces(needing: others, besides: group.id)
-        guard waiting.isEmpty || space.placement != nil else {
-            let names = waiting.map { "'\($0.name)'" }.joined(separator: ", ")
-            throw CatalogRefusal(
-                "the disks that would be given up hold most copies of \(names): recover or drop that first")
+        if space.placement == nil {
+            try self.checkGivingUp(others, for: group.id)
+        } else {
+            recovery.keepsDisks = self.areNeeded(others, besides: group.id)
         }
-        recovery.keepsDisks = !waiting.isEmpty
         return recovery
     }
 
@@ -112,11 +110,56 @@ package final class Recoverer: CorePart {
             group: id, madeOf: record.version, primary: self.turn.present, end: GroupRecord.LogEnd(index: 0, term: 0),
             lost: lost)
         recovery.startsEmpty = true
-        recovery.keepsDisks = !self.spaces(needing: lost, besides: id).isEmpty
+        recovery.keepsDisks = self.areNeeded(lost, besides: id)
         return recovery
     }
 
     /// A disk is put aside with all that is on it, and may have what another space cannot do without.
+    private func areNeeded(_ disks: [MemberID], besides id: GroupID) -> Bool {
+        if !self.spaces(needing: disks, besides: id).isEmpty { return true }
+        return self.table.spaces.contains { other in
+            guard other.group.id != id else { return false }
+            if self.mayHaveContents(other, onlyOn: disks) { return true }
+            let inSync = self.catalog.records.ofAppointed(other.group.id)?.counting ?? []
+            return inSync.contains { disks.contains($0) } && inSync.allSatisfy { !self.roster.reaches($0) }
+        }
+    }
+
+    /// A space on all nodes cannot keep the disks in use. Other such spaces do not hold it up, or none could be the first.
+    private func checkGivingUp(_ disks: [MemberID], for id: GroupID) throws(CatalogRefusal) {
+        func names(_ spaces: [Space]) -> String { spaces.map { "'\($0.name)'" }.joined(separator: ", ") }
+        let waiting = self.spaces(needing: disks, besides: id)
+        guard waiting.isEmpty else {
+            throw CatalogRefusal(
+                "the disks that would be given up hold most copies of \(names(waiting)): recover or drop that first")
+        }
+        let expected = disks.filter { !self.roster.register.isLeaving($0.node) }
+        let atRisk = self.table.spaces.filter { $0.group.id != id && self.mayHaveContents($0, onlyOn: expected) }
+        guard atRisk.isEmpty else {
+            throw CatalogRefusal(
+                "the disks that would be given up may hold the only copy of data in \(names(atRisk)): start their nodes, or remove them first"
+            )
+        }
+    }
+
+    /// PostgreSQL's copies and a bucket's chunks can be on fewer nodes than their group.
+    private func mayHaveContents(_ space: Space, onlyOn disks: [MemberID]) -> Bool {
+        let absent = disks.map(\.node).filter { !self.roster.isUp($0) }
+        guard !absent.isEmpty else { return false }
+        if space.rules.isSupervised {
+            guard let state = self.book.supervision(of: space.group.id), state.isServing else { return true }
+            return absent.contains { $0 == state.primary }
+        }
+        guard space.rules.isBucket else { return false }
+        guard let group = self.table.groups[space.group.id], group.hasState else { return true }
+        guard let spread = (group.machine as? any SpreadContents)?.spread else { return false }
+        return spread.holders.contains { holders in
+            let present = holders.count { self.roster.isUp($0) }
+            return present * 2 < holders.count && holders.contains { absent.contains($0) }
+        }
+    }
+
+    /// The placed spaces that lack a majority without those disks.
     private func spaces(needing disks: [MemberID], besides id: GroupID) -> [Space] {
         self.table.spaces.filter { other in
             guard other.group.id != id, let voters = other.placement?.members.voters else { return false }

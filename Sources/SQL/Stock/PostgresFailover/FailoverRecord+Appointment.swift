@@ -49,6 +49,14 @@ extension FailoverRecord {
         }
     }
 
+    /// Whether a running node has reported more WAL than that witness, or is still replaying to find out.
+    package func mayHaveMore(_ node: Int, than witness: Int) -> Bool {
+        guard self.phase == .fencing, self.keeps(node), let own = self.fenced[witness] else { return false }
+        if let end = self.fenced[node] { return end > own }
+        return self.knowsSickness == true && self.nodes[node]?.abstainsIn != self.term
+            && !self.condition(of: node).isHung
+    }
+
     /// One of the witnesses that have run throughout has each commit, whatever the others' disks did (rule 9).
     var isVouchedFor: Bool {
         self.quorum.members.count { self.continuous?.contains($0) == true } >= self.quorum.witnesses

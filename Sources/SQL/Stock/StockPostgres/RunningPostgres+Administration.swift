@@ -104,6 +104,14 @@ extension RunningPostgres: SupervisingService {
             index: end?.lsn ?? 0, whole: end != nil)
     }
 
+    func refusal(toRecover group: GroupID, compared: [Int]) -> String? {
+        guard let shared = self.spaces[group]?.shared.value else { return nil }
+        let running = compared + shared.view.surroundings.available
+        return running.first { shared.record.mayHaveMore($0, than: self.node.me) }.map {
+            "node \($0) is running, and its copy may be newer: try again when it has replayed its WAL"
+        }
+    }
+
     func recover(_ group: GroupID, _ completion: @escaping AdminCompletion) {
         let command = FailoverCommand.recover(term: self.spaces[group]?.record.term ?? 0, node: self.node.me)
         self.host.gateway.write(FailoverMachine.encode(command), to: group) { answer in
