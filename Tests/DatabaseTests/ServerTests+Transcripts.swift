@@ -28,7 +28,7 @@ extension ServerTests {
     static let transcripts = [
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
         "edges", "migrations", "snapshots", "clauses", "characters", "equality", "overflow", "keys", "sequences",
-        "nesting", "frameworks", "alterations", "actions", "defaults", "arguments",
+        "nesting", "frameworks", "alterations", "actions", "defaults", "arguments", "names", "conversions",
     ]
 
     @Test(arguments: Self.transcripts) func answersAsPostgreSQL(_ name: String) async throws {

@@ -52,7 +52,7 @@ import Testing
         ),
         (
             "update account set name = 'x' where id = any('{1,2}')",
-            "UPDATE \"account\" SET \"name\" = 'x' WHERE (\"id\" IN (SELECT value FROM json_each(coalesce(pg_elements('{1,2}', 'int4'), '[null]'))))"
+            "UPDATE \"account\" SET \"name\" = 'x' WHERE (\"account\".\"id\" IN (SELECT value FROM json_each(coalesce(pg_elements('{1,2}', 'int4'), '[null]'))))"
         ),
         (
             "delete from account using account b where account.id = b.id",

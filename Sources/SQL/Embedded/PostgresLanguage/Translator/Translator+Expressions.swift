@@ -241,7 +241,8 @@ extension Translator {
         for (index, node) in nodes.enumerated().filter({ $1.constantText == nil && !$1.isParameter }) + typed {
             let result = try self.expression(node, expecting: expected)
             results[index] = result
-            if let found = result.type, result.sql != "NULL" {
+            let isCast = node.kind == PG_QUERY__NODE__NODE_TYPE_CAST
+            if let found = result.type, result.sql != "NULL" || isCast && found.isNumber {
                 // The wider of two kinds of number.
                 if let present = type, present.isNumber, found.isNumber {
                     type = Self.wider(present, found)
@@ -290,7 +291,10 @@ extension Translator {
         guard fields.count == reference.n_fields, let name = fields.last else {
             throw LanguageError.unsupported("a row as a value")
         }
-        let table = fields.dropLast().last
+        return try self.column(name, of: fields.dropLast().last)
+    }
+
+    private func column(_ name: String, of table: String?) throws -> Expression {
         for (depth, scope) in self.scopes.enumerated().reversed() {
             // In the condition of a join, its own relations come before those earlier in FROM.
             let start = min(scope.count, self.joinStarts[depth] ?? 0)
@@ -303,11 +307,16 @@ extension Translator {
                     self.grouping.columns.append((relation, name))
                 }
                 if table == nil, let shared = relation.shared[name] { return shared }
-                let isCalled =
-                    table != nil || !relation.expressions.isEmpty || self.selecting.contains(depth)
-                    || self.hasColumn(like: name, in: self.scopes[(depth + 1)...])
+                // The translation adds relations whose columns would capture a bare name: `json_each` has an `id`. Only
+                // definitions of tables and indexes need bare names, and they have no subqueries.
+                let isCalled = table != nil || !self.definesSchema || self.selecting.contains(depth)
                 return Expression(isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
             }
+        }
+        if table == nil, let relation = self.scopes.reversed().joined().first(where: { $0.name == name }),
+            relation.isScalar, let first = relation.columns?.first
+        {
+            return try self.column(first.name, of: name)
         }
         if name == "ctid", let number = try self.rowNumber(of: table) { return number }
         if name == "tableoid" {

@@ -44,7 +44,7 @@ extension Translator {
                 guard definitions?.list.n_items ?? 0 == 0, part.n_coldeflist == 0 || part.ordinality == 0 else {
                     throw LanguageError.unsupported("this list of columns")
                 }
-                // An alias without columns names the column, too.
+                // An alias without columns names the column too, unless the function calls it `value`.
                 let alias = part.alias.map { text($0.pointee.aliasname) } ?? name
                 let names = part.alias.map { strings($0.pointee.colnames, $0.pointee.n_colnames) } ?? []
                 if part.n_coldeflist > 0 {
@@ -53,9 +53,11 @@ extension Translator {
                 }
                 if let elements = try self.elements(name, list(call.args, call.n_args)) {
                     var fields = elements.columns(alias)
-                    if fields.count == 1 { fields[0].name = alias }
+                    let isScalar = fields.count == 1
+                    if isScalar, fields[0].name != "value" { fields[0].name = alias }
                     if part.ordinality != 0 { fields.append(("ordinality", "(\(quoted(alias)).key + 1)", .int8)) }
                     var relation = Relation(name: alias, columns: [])
+                    relation.isScalar = isScalar && (part.ordinality == 0 || names.isEmpty)
                     for (index, field) in fields.enumerated() {
                         let called = index < names.count ? names[index] : field.name
                         relation.columns?.append(OutputColumn(name: called, type: field.type))
@@ -92,7 +94,8 @@ extension Translator {
             let found =
                 "pg_json_get\(isJSON ? "" : "_text")((\(quoted(alias)).value ->> 1), \(literal(text(definition.colname))))"
             relation.columns?.append(OutputColumn(name: text(definition.colname), type: type.withoutPrecision))
-            relation.expressions.append(self.cast(Expression(found, isJSON ? type : .text), to: type).sql)
+            let member = isJSON ? "nullif(\(found), 'null')" : found
+            relation.expressions.append(self.cast(Expression(member, isJSON ? type : .text), to: type).sql)
         }
         self.scopes[self.scopes.count - 1].append(relation)
         let list = isOne ? "'[' || \(value) || ']'" : value
@@ -113,8 +116,8 @@ extension Translator {
             let value = "(\(quoted(alias)).value ->> \(index))"
             // As a number in JSON it would lose its last digits.
             let isReal = [.float4, .float8].contains(column.type?.kind)
-            relation.expressions.append(isReal ? "CAST(\(value) AS REAL)" : value)
-            return isReal ? "iif(c\(index) IS NULL, NULL, printf('%!.17g', c\(index)))" : "c\(index)"
+            relation.expressions.append(isReal ? "pg_cast(\(value), 'float8')" : value)
+            return isReal ? "pg_text(c\(index), 'float8')" : "c\(index)"
         }
         self.scopes[self.scopes.count - 1].append(relation)
         return """
@@ -149,6 +152,7 @@ extension Translator {
         let isRightOpen = word == "LEFT JOIN" || word == "FULL JOIN"
         for index in (isLeftOpen ? before : middle)..<(isRightOpen ? end : middle) {
             self.scopes[self.scopes.count - 1][index].neverNull = []
+            self.scopes[self.scopes.count - 1][index].isOptional = true
         }
         let start = "\(left) \(join.is_natural != 0 ? "NATURAL " : "")\(word) "
         let other = join.rarg.kind == PG_QUERY__NODE__NODE_JOIN_EXPR ? "(\(right))" : right
@@ -302,14 +306,16 @@ extension Translator {
     // MARK: Order
 
     /// PostgreSQL sorts NULL as the greatest value, SQLite as the least.
+    /// - Parameter selected: the select list, if the order is written in a window, which cannot name the result's columns.
     func order(
-        _ nodes: [Node], leading: String = "", _ targets: [OutputColumn]? = nil, meaning: (Node) -> Node = { $0 },
+        _ nodes: [Node], leading: String = "", _ targets: [OutputColumn]? = nil, selected: [Node] = [],
         form: (String) -> String = { $0 }
     ) throws -> String {
         guard !nodes.isEmpty else { return "" }
         let parts = try nodes.map { node in
             let sort = node.sortKey
-            let key = try self.sortKey(meaning(sort.node), targets)
+            var key = try self.sortKey(Self.meant(sort.node, selected), targets)
+            if let column = self.starColumn(sort.node, selected) { key = (Self.sorting(column), false) }
             let isDescending = try Self.isDescending(sort)
             var sql = form(key.sql) + (isDescending ? " DESC" : "")
             switch sort.sortby_nulls {
@@ -339,7 +345,9 @@ extension Translator {
             return (key == quoted(target.name) ? "\(place)" : key, false)
         }
         guard node.kind == PG_QUERY__NODE__NODE_COLUMN_REF else {
-            return (Self.sorting(try self.expression(node)), false)
+            let key = Self.sorting(try self.expression(node))
+            // SQLite would take what remains of `1::int` for a position.
+            return (Int(key) == nil ? key : "CAST(\(key) AS INTEGER)", false)
         }
         let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
         let name = fields.last ?? ""
@@ -357,9 +365,11 @@ extension Translator {
         }
         if node.kind == PG_QUERY__NODE__NODE_COLUMN_REF {
             let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
-            let isKnown = self.scopes.joined().contains { $0.columns?.contains { $0.name == fields.last } ?? true }
-            if fields.count == 1, !isKnown, let key = targets?.first(where: { $0.name == fields[0] })?.key {
-                return key
+            if fields.count == 1, !self.isInputColumn(fields[0]),
+                let place = targets?.firstIndex(where: { $0.name == fields[0] })
+            {
+                // By its name, SQLite might find a column of `json_each` first.
+                return targets?[place].key ?? "\(place + 1)"
             }
         }
         return try self.sortKey(node).sql

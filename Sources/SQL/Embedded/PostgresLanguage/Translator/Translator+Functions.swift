@@ -99,9 +99,10 @@ extension Translator {
         var type = Self.results[name].map { $0 ?? arguments.first?.type } ?? nil
         switch name {
         case "sum" where type?.kind == .int8: type = .shortNumeric()
-        case "lag" where type?.isLong ?? false && arguments.count > 2,
-            "lead" where type?.isLong ?? false && arguments.count > 2:
-            arguments[2].sql = Self.exact(arguments[2])
+        case "lag" where nodes.count > 2, "lead" where nodes.count > 2:
+            let values = try self.alike([nodes[0], nodes[2]])
+            (arguments[0].sql, arguments[2].sql, type) = (values.sql[0], values.sql[1], values.type)
+        case "quote_literal": arguments = arguments.map { self.cast($0, to: .text) }
         case "sum" where type?.isInteger ?? false: type = .int8
         // NaN is a text, which SQLite would count as nothing.
         case "sum" where type?.isReal ?? false, "avg" where arguments.first?.type?.isReal ?? false:

@@ -30,8 +30,13 @@ extension Translator {
     /// What a key of GROUP BY stands for. A name means a column first, then one of the result.
     func groupedValue(_ key: Node, _ targets: [Node]) -> Node {
         let name = strings(key.columnReference.fields, key.columnReference.n_fields).last
-        let isKnown = self.scopes.joined().contains { $0.columns?.contains { $0.name == name } ?? true }
-        return name != nil && isKnown ? key : Self.meant(key, targets)
+        if let name, self.isInputColumn(name) { return key }
+        return Self.meant(key, targets)
+    }
+
+    /// Whether a relation of the innermost query has the column, or may have it.
+    func isInputColumn(_ name: String) -> Bool {
+        (self.scopes.last ?? []).contains { $0.columns?.contains { $0.name == name } ?? true }
     }
 
     func checkGrouping(_ statement: PgQuery__SelectStmt) throws {

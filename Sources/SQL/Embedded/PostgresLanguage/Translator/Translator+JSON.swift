@@ -21,8 +21,9 @@ extension Translator {
             let (missing, test) = name == "?&" ? ("NOT ", "NOT ") : ("", "")
             return Expression(
                 """
-                (\(missing)EXISTS (SELECT 1 FROM json_each(pg_elements(\(keys), 'text')) k \
-                WHERE \(test)pg_json_has(\(left.sql), k.value)))
+                (CASE WHEN \(Volatile.probe(left.sql)) NOTNULL AND \(Volatile.probe(keys)) NOTNULL \
+                THEN \(missing)EXISTS (SELECT 1 FROM json_each(pg_elements(\(keys), 'text')) "$keys" \
+                WHERE \(test)pg_json_has(\(left.sql), "$keys".value)) END)
                 """, .bool)
         default: return nil
         }
@@ -52,7 +53,14 @@ extension Translator {
         let values = columns.enumerated().map { index, column in
             "\(literal(column.name)), \(self.json(Expression(relation.sql(of: index), column.type)))"
         }
-        return Expression("pg_json_object('row', \(values.joined(separator: ", ")))", PostgresType(.json))
+        let object = "pg_json_object('row', \(values.joined(separator: ", ")))"
+        guard relation.isOptional else { return Expression(object, PostgresType(.json)) }
+        // Each row of `json_each` has a key. Any other counts as missing if all its columns are NULL.
+        let signs: [String] =
+            relation.expressions.isEmpty
+            ? columns.indices.map { relation.sql(of: $0) } : ["\(quoted(relation.name)).key"]
+        let isPresent = signs.map { "\($0) NOTNULL" }.joined(separator: " OR ")
+        return Expression("CASE WHEN \(isPresent) THEN \(object) END", PostgresType(.json))
     }
 
     /// A name that means no column but a relation.
@@ -60,7 +68,8 @@ extension Translator {
         let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
         let relations = self.scopes.reversed().joined()
         guard fields.count == 1, !relations.contains(where: { $0.columns?.contains { $0.name == fields[0] } ?? false }),
-            let relation = relations.first(where: { $0.name == fields[0] }), let columns = relation.columns
+            let relation = relations.first(where: { $0.name == fields[0] }), !relation.isScalar,
+            let columns = relation.columns
         else { return nil }
         return (relation, columns)
     }
@@ -93,7 +102,6 @@ extension Translator {
                 throw LanguageError("42804", "could not determine polymorphic type because input has type unknown")
             }
             let sql = self.json(value)
-            guard !self.isRow(nodes[0]) else { return formed(sql) }
             // Only NULL becomes `null`, unless the value is JSON already.
             let isJSON = value.type == PostgresType(.json) || value.type == PostgresType(.jsonb)
             return formed(isJSON ? value.sql : "nullif(\(sql), 'null')")

@@ -42,7 +42,8 @@ extension Translator {
         let scales = Set(present.map { $0.type?.isInteger ?? true ? 0 : $0.type?.scale })
         guard present.contains(where: { $0.type?.isLong ?? false }) || scales.count > 1 else {
             let types = Set(present.map(\.type))
-            return (values.map(\.sql), types.count == 1 ? types.first! : .shortNumeric(scale: scales.first ?? nil))
+            let isOne = types.count == 1 && present[0].type?.isInteger != true
+            return (values.map(\.sql), isOne ? types.first! : .shortNumeric(scale: scales.first ?? nil))
         }
         return (values.map(self.exact), .numeric)
     }

@@ -19,7 +19,12 @@ extension Translator {
             let word = expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_DISTINCT ? "IS NOT" : "IS"
             return Expression("(\(sides.joined(separator: " \(word) ")))", .bool)
         case PG_QUERY__A__EXPR__KIND__AEXPR_NULLIF:
-            let (left, right) = try self.pair(expression.lexpr, expression.rexpr)
+            var (left, right) = try self.pair(expression.lexpr, expression.rexpr)
+            // The result has the type in which the two are compared.
+            if let one = left.type, let other = right.type, one.isNumber, !one.isReal, other.isNumber, !other.isInteger
+            {
+                left = self.cast(left, to: other.isReal ? .float8 : .numeric)
+            }
             let sides = self.comparable([left, right])
             // A collation of `citext` has to stay out of the result.
             guard sides[0] == left.sql, !(right.type?.isCaseless ?? false) else {
@@ -179,8 +184,8 @@ extension Translator {
             if let array = [left.type, right.type].compactMap({ $0 }).first(where: \.isArray) {
                 // Of an array and an element, or of two.
                 func part(_ side: Expression, _ node: Node) throws -> String {
-                    if side.type?.isArray ?? false || side.sql == "NULL" { return side.sql }
-                    let isArray = node.constantText?.startsExactly(with: "{") ?? false
+                    if side.type?.isArray ?? (side.sql == "NULL") { return side.sql }
+                    let isArray = node.constantText?.startsExactly(with: "{") ?? (node.isParameter && side.type == nil)
                     return isArray ? try self.expression(node, expecting: array).sql : "pg_array(\(self.element(side)))"
                 }
                 return Expression("pg_join(\(try part(left, leftNode)), \(try part(right, rightNode)))", array)

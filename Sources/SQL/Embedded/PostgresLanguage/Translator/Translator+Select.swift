@@ -188,8 +188,10 @@ extension Translator {
 
     /// `DISTINCT ON`: two more columns, a row's place among those that are alike, and its place in the whole result.
     private func places(_ keys: [Node], _ order: [Node], _ targets: [Node]) throws -> String {
-        let partition = try keys.map { Self.sorting(try self.expression(Self.meant($0, targets))) }
-        let sorting = try self.order(order, leading: "") { Self.meant($0, targets) }
+        let partition = try keys.map {
+            Self.sorting(try self.starColumn($0, targets) ?? self.expression(Self.meant($0, targets)))
+        }
+        let sorting = try self.order(order, selected: targets)
         return
             ", row_number() OVER (PARTITION BY \(partition.joined(separator: ", ")) \(sorting)), row_number() OVER (\(Volatile.probe(sorting)))"
     }
@@ -199,7 +201,7 @@ extension Translator {
         guard !order.isEmpty else {
             throw LanguageError("42601", "WITH TIES cannot be specified without ORDER BY clause")
         }
-        let sorting = try self.order(order, leading: "") { Self.meant($0, targets) }
+        let sorting = try self.order(order, selected: targets)
         return ", rank() OVER (\(sorting)), row_number() OVER (\(sorting))"
     }
 
@@ -210,10 +212,28 @@ extension Translator {
         guard node.kind == PG_QUERY__NODE__NODE_COLUMN_REF else { return node }
         let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
         let named = values.first { target in
-            let isDerived = text(target.name).isEmpty && target.val.kind != PG_QUERY__NODE__NODE_COLUMN_REF
+            let isDerived = text(target.name).isEmpty && Self.starredRelation(target.val) == nil
             return fields.count == 1 && (isDerived ? Self.name(of: target.val) : text(target.name)) == fields[0]
         }
         return named?.val ?? node
+    }
+
+    /// The `t` of `t.*`.
+    private static func starredRelation(_ node: Node) -> String? {
+        let names = strings(node.columnReference.fields, node.columnReference.n_fields)
+        return names.count < node.columnReference.n_fields ? names.last : nil
+    }
+
+    /// The column that a bare name means because the select list has it in a `t.*`.
+    func starColumn(_ node: Node, _ targets: [Node]) -> Expression? {
+        let fields = strings(node.columnReference.fields, node.columnReference.n_fields)
+        let starred = targets.compactMap { Self.starredRelation($0.target.val) }
+        for relation in self.scopes.last ?? [] where starred.contains(relation.name) {
+            if let found = Self.all(of: relation)?.first(where: { [$0.column.name] == fields }) {
+                return Expression(found.sql, found.column.type)
+            }
+        }
+        return nil
     }
 
     /// The rows of a query that has two more columns, in their order.
@@ -291,7 +311,7 @@ extension Translator {
                             let key = Self.sorting(value)
                             let isOrdered = value.type?.order != nil && !value.isColumn
                             parts.append("\(isOrdered ? key : sql) AS \(quoted(shown.name))")
-                            var column = shown
+                            var column = OutputColumn(name: shown.name, type: shown.type)
                             column.key = key == sql ? nil : key
                             columns?.append(column)
                         }

@@ -37,6 +37,7 @@ extension Translator {
             let arguments = try nodes.enumerated().map { index, node -> Expression in
                 let value = try self.expression(
                     node, expecting: index == 0 && Self.ofBytes.contains(name) ? Self.bytes : nil)
+                if name == "quote_nullable" { return self.cast(value, to: .text) }
                 return name == "octet_length" ? self.shown(value) : value
             }
             return Expression(Self.filled(template.sql, arguments), template.type ?? arguments.first?.type)

@@ -133,6 +133,9 @@ extension Translator {
             let sql = zone.type == Self.interval ? "('@' || \(zone.sql))" : zone.sql
             return Expression(
                 "pg_zone(\(sql), \(moment.sql), \(isBack ? -1 : 1))", isBack ? .timestamptz : PostgresType(.timestamp))
+        case "date" where nodes.count == 1 && self.isZoned:
+            let moment = try value(0)
+            return moment.type?.kind == .timestamptz ? self.cast(moment, to: PostgresType(.date)) : nil
         case "date_trunc":
             let unit = try value(0, .text).sql
             let moment = try value(1, .timestamptz)

@@ -129,6 +129,9 @@ extension Translator {
         if type.isText, type.length != nil, let from = value.type, !from.isText {
             return self.cast(self.cast(value, to: .text), to: type)
         }
+        if type.kind == .timetz, value.type?.kind == .timestamptz {
+            return Expression("pg_cast(substr(\(self.cast(value, to: .text).sql), 12), 'timetz')", type)
+        }
         if self.isZoned {
             if type.kind == .timestamptz { return self.moment(value) }
             if value.type?.kind == .timestamptz {
@@ -279,13 +282,19 @@ extension Translator {
         if type.isMoment, from.kind != type.kind || from.kind == .timestamptz && type.kind == .date {
             return self.cast(value, to: type)
         }
-        if type.withoutPrecision != type, !value.sql.startsExactly(with: "'") { return self.cast(value, to: type) }
+        if type.withoutPrecision != type {
+            guard from.kind == type.kind, let text = content(ofLiteral: value.sql) else {
+                return self.cast(value, to: type)
+            }
+            return Expression(try Constant(text, as: type, in: .utc).sql, type)
+        }
         if type.isInteger, !from.isInteger, from.isNumber { return self.cast(value, to: type) }
         if type.kind == .float8, from.kind == .numeric { return self.cast(value, to: type) }
-        if type.isArray, type.isNumeric, from.kind != type.kind || type.length != nil {
+        if type.isArray, !type.isTextual, from.kind != type.kind || type.length != nil {
             return self.array(value, type)
         }
         if type == PostgresType(.time), from.kind != .time { return self.cast(value, to: type) }
+        if type == PostgresType(.timetz), from.kind == .timestamptz { return self.cast(value, to: type) }
         // SQLite would write these in its own way.
         if type.isText, !from.isArray, [.bool, .numeric, .float4, .float8, .timestamptz, .bytea].contains(from.kind) {
             return self.cast(value, to: .text)

@@ -169,8 +169,7 @@ final class Translator {
     /// Relations that names may mean, the innermost query's last.
     var scopes: [[Relation]] = []
     var commonTables: [String: [OutputColumn]?] = [:]
-    /// Those scopes that are a SELECT's. There a column is called by its relation, too: a function's rows, which may stand
-    /// beside it, have columns of their own.
+    /// Those scopes that are a SELECT's. There a column is qualified even within a definition.
     var selecting: Set<Int> = []
     /// What `*` shows of joins with USING, by the relations of the innermost scope that they join.
     var joins: [(relations: Range<Int>, columns: [ShownColumn])] = []
@@ -247,6 +246,10 @@ final class Translator {
         var catalogName: String?
         /// SQL of the columns that a join has once for both its sides: those of USING.
         var shared: [String: Expression] = [:]
+        /// A function that returns single values: its name also means its first column.
+        var isScalar = false
+        /// An outer join may find no row of it.
+        var isOptional = false
 
         func sql(of column: Int) -> String {
             self.expressions.isEmpty
