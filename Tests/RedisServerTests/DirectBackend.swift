@@ -186,13 +186,18 @@ final class DirectBackend: RedisBackend {
 
     func closed(_ connection: ConnectionID) { self.closedConnections += 1 }
 
-    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) {
+    /// A WAIT for this many replicas finds no room.
+    static let refusedWait = 424_242
+
+    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) -> Bool {
+        guard replicas != Self.refusedWait else { return false }
         let answer: () -> Void = {
             var reply = ReplyBuffer()
             reply.integer(0)
             reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
         }
         if self.isDeferred { self.later(answer) } else { answer() }
+        return true
     }
 
     func administer(_ arguments: [[UInt8]], from connection: ConnectionID) {

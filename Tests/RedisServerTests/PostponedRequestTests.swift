@@ -94,6 +94,14 @@ import Testing
         #expect(replies.hasSuffix(isUsed ? "try again\r\n+OK\r\n" : "try again\r\n"), "\(replies)")
     }
 
+    @Test func aRefusedWaitKeepsItsPlaceAmongTheReplies() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let requests = "INCR k\r\nWAIT \(DirectBackend.refusedWait) 1\r\nQUIT\r\n"
+        let replies = String(decoding: try server.connect().rest(after: Array(requests.utf8)), as: UTF8.self)
+        #expect(replies.hasPrefix(":1\r\n-BUSY"), "\(replies)")
+    }
+
     @Test func aWaitingSubscriptionDoesNotKeepAConnectionOpen() throws {
         let server = try TestServer(isDeferred: true)
         defer { try? server.stop() }

@@ -74,6 +74,19 @@ extension ClientSocket {
         #expect(try self.heard(after: "mset a 1 b 1") == self.told(tracked))
     }
 
+    @Test(arguments: [("ping", "client tracking on"), ("client tracking on optin", "client caching yes")])
+    func aTransactionThatAsksForTrackingIsToldAtOnce(before: String, within: String) throws {
+        let replies = try self.client.say(before, "multi", "get b", within, "get a", "exec")
+        #expect(replies.hasSuffix("*3 _ +OK _ " + self.told("a")))
+    }
+
+    @Test func anExceptionEndsWithItsTransactionOrWithAnyCommand() throws {
+        _ = try self.client.say("client tracking on optout", "multi", "client caching no", "get c", "exec", "get a")
+        #expect(try self.heard(after: "set a 1") == self.told("a"))
+        _ = try self.client.say("client caching no", "readonly", "get b")
+        #expect(try self.heard(after: "set b 1") == self.told("b"))
+    }
+
     @Test func aScriptsReadsAreTrackedThoughUndeclared() throws {
         _ = try self.client.say("client tracking on", "eval return(redis.call('get','a')) 1 b")
         #expect(try self.heard(after: "mset a 1 b 1") == self.told("a"))

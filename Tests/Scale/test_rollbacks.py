@@ -1,4 +1,4 @@
-"""A log that goes back uses its indexes again. Neither WATCH nor a replay may take a new write for an old one."""
+"""A log that goes back uses its indexes again. WATCH, WAIT and replays must not take a new write for an old one."""
 
 import os
 import signal
@@ -86,6 +86,23 @@ def test_watch_notices_a_write_after_a_failover(cluster, node, is_under_way):
         watcher.send_command("EXEC")
     assert watcher.read_response() is None
     assert client.transaction(lambda again: (again.multi(), again.getset("key", "newer")), "key") == [b"new"]
+
+
+def test_wait_confirms_no_lost_write(cluster):
+    story = Story(cluster)
+    writers = [story.connect(node) for node in (story.guest, story.primary)]
+    for writer in writers:
+        writer.set("key", "lost")
+    story.fail_over()
+    for _ in range(30):
+        story.insist("INCR other")
+    story.thaw()
+    for writer in writers:
+        for _ in range(2):
+            with pytest.raises(redis.ResponseError, match="UNKNOWN"):
+                writer.wait(1, 0)
+        writer.set("key", "new")
+        assert writer.wait(1, 0) == 1
 
 
 def test_a_replay_spares_what_was_written_after_a_recovery(cluster):

@@ -91,6 +91,27 @@ import Testing
         #expect((0..<40).allSatisfy { cluster.replies[ClientID(10 + $0)]?.count == 1 }, "each has one answer")
     }
 
+    @Test func waitRemembersAWriteWhileItsClientUsesAnotherSpace() {
+        let cluster = self.started()
+        self.create("sessions", through: 1, of: cluster)
+        #expect(cluster.run(.seconds(1)) { cluster.leaders(self.space).count == 1 })
+        cluster.stop(3)
+        cluster.submit(1, set: "k", "v", client: 7)
+        self.get(through: 1, of: cluster)
+        cluster.submit(.wait, 1, NodeCore.waitRequest(replicas: 2, timeoutMilliseconds: 200), 7)
+        #expect(cluster.run(.seconds(5)) { cluster.replies[7]?.count == 3 })
+        #expect(cluster.replies[7]?.last == "copies(1)")
+    }
+
+    @Test func waitHearsADistantLeader() {
+        let cluster = self.started()
+        let follower: UInt32 = cluster.leaders() == [1] ? 2 : 1
+        cluster.delay = { _, _, _ in .milliseconds(20) }
+        cluster.submit(follower, set: "k", "v", client: 7)
+        cluster.submit(.wait, follower, NodeCore.waitRequest(replicas: 2, timeoutMilliseconds: 0), 7)
+        #expect(cluster.run(.seconds(2)) { cluster.replies[7]?.last == "copies(2)" })
+    }
+
     @Test func aReadBehindOneOfADroppedSpaceIsAnswered() {
         let cluster = self.started()
         self.create("sessions", through: 1, of: cluster)

@@ -31,7 +31,8 @@ package protocol RedisBackend: AnyObject {
     func closed(_ connection: ConnectionID)
 
     /// `WAIT`: delivered as an integer reply when `replicas` other nodes hold this connection's writes, or in time.
-    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID)
+    /// False if it is refused: nothing is delivered then.
+    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) -> Bool
 
     /// `KINTSUGI …`: arguments without the name; delivered as one reply. The connection has no other request under way.
     func administer(_ arguments: [[UInt8]], from connection: ConnectionID)

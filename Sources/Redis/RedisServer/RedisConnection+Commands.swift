@@ -29,6 +29,7 @@ extension RedisConnection {
 
     private func run(_ arguments: RedisArguments, as spec: CommandSpec?) {
         if self.isSpaceUndecided, spec?.id != .select { return self.closeAfterReplies() }
+        self.lastCommand = spec?.name ?? "NULL"
         switch self.port {
         case .plain: break
         case .sentinel: return self.runAsSentinel(arguments)
@@ -527,9 +528,9 @@ extension RedisConnection {
         ).map { UInt64($0) }
     }
 
-    /// For a transaction, in which nothing waits: its reply is part of one that is whole.
+    /// For a transaction, in which nothing waits. Only the replicas of `default` are known without asking.
     private var currentReplicas: Int64 {
-        guard let node = self.server.backend?.describe() else { return 0 }
+        guard self.space == .default, let node = self.server.backend?.describe() else { return 0 }
         return Int64(node.peers.count { $0.matchIndex >= node.commitIndex && $0.matchIndex > 0 })
     }
 

@@ -224,7 +224,9 @@ extension RedisConnection {
         guard let backend = self.server.backend else { return self.answer { $0.error("ERR the node is stopping") } }
         self.isBlocked = purpose != .command
         self.owe(purpose)
-        backend.wait(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: self.id, in: self.space)
+        if !backend.wait(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds, from: self.id, in: self.space) {
+            self.refuse(Refusal.busy, [])
+        }
     }
 
     /// After all that was asked before; what comes after waits.

@@ -110,9 +110,13 @@ extension RedisConnection {
         }
         if !isSilent { self.replies.output.writeString("*\(queued.count)\r\n") }
         var offset = head.bytes.count
+        var isTracked = true
         for command in queued {
+            let wantsTracking = self.state.tracking?.tracksNextRead == true
+            isTracked = isTracked && wantsTracking
             switch command {
-            case .operation:
+            case .operation(let operation):
+                if wantsTracking, !isTracked { self.invalidateReads(of: operation) }
                 let end = ReplyConversion.end(of: reply, from: offset)
                 if !isSilent {
                     ReplyConversion.append(
@@ -124,6 +128,7 @@ extension RedisConnection {
                 self.runQueued(spec, words, of: queued.count)
             }
         }
+        self.state.tracking?.isException = false
     }
 
     func runQueued(_ spec: CommandSpec, _ words: [[UInt8]], of count: Int) {

@@ -40,13 +40,10 @@ extension RedisFrontEnd: RedisBackend {
 
     func name(ofSpace space: GroupID) -> String? { self.node.spaces.contains(space) ? self.node.name(of: space) : nil }
 
-    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) {
+    func wait(replicas: Int, timeoutMilliseconds: UInt64, from connection: ConnectionID, in space: GroupID) -> Bool {
         let request = NodeCore.waitRequest(replicas: replicas, timeoutMilliseconds: timeoutMilliseconds)
-        if case .failure = self.submit(.wait, request, from: connection, to: space, mayWait: false) {
-            var reply = ReplyBuffer()
-            reply.error("BUSY too many requests of this connection wait: try again")
-            return reply.bytes.withUnsafeBytes { self.server.deliver($0, to: connection) }
-        }
+        if case .failure = self.submit(.wait, request, from: connection, to: space, mayWait: false) { return false }
+        return true
     }
 
     func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID) {

@@ -314,7 +314,7 @@ extension ClientDesk {
             Wait(
                 client: client, group: self.clients[client]?.group ?? .default,
                 replicas: Int(truncatingIfNeeded: replicas), deadline: self.now + limit,
-                index: self.clients[client]?.lastWriteIndex ?? 0, ticket: 0, asked: Instant(nanoseconds: 0)))
+                index: self.clients[client]?.written.lastIndex ?? 0, ticket: 0, asked: Instant(nanoseconds: 0)))
         self.effects.wantsTurn = true
     }
 
@@ -339,6 +339,8 @@ extension ClientDesk {
             if let group = group.copy, group.isLeader {
                 self.waits.count(at, copies: self.countCopies(of: wait.index, in: group))
             } else if let served = group.servedBy, self.now - wait.asked > .milliseconds(2) {
+                // A copy learns of lost writes from the first entry of the leader's term.
+                if let copy = group.copy, !copy.hasState || copy.appliedPosition.term < served.term { continue }
                 let ticket = self.waits.ask(at, now: self.now)
                 self.effects.messages.append(
                     (served.leader, .copies(group: group.id, index: wait.index, ticket: ticket)))
@@ -349,8 +351,9 @@ extension ClientDesk {
 
     private func finishWaits() {
         for at in self.waits.all.indices.reversed() {
-            guard let wait = self.waits.removeIfFinished(at, now: self.now) else { continue }
-            self.deliver(.copies(wait.best), to: wait.client, of: .wait)
+            let mayBeLost = self.clients[self.waits.all[at].client]?.written.mayBeLost ?? false
+            guard let wait = self.waits.removeIfFinished(at, now: self.now, mayBeLost: mayBeLost) else { continue }
+            self.deliver(mayBeLost ? .unknown : .copies(wait.best), to: wait.client, of: .wait)
         }
     }
 }

@@ -76,6 +76,13 @@ struct ClientRequests {
         for client in self.clients.values { client.held.amend(for: group, change) }
     }
 
+    /// The group may have lost writes that this node has acknowledged.
+    func doubtWrites(in group: GroupID) {
+        for client in self.clients.values {
+            if client.group == group { client.written.doubt() } else { client.writtenElsewhere[group]?.doubt() }
+        }
+    }
+
     /// O(clients).
     var areHeldCounted: Bool {
         self.held == self.clients.values.reduce((0, 0)) { ($0.0 + $1.held.count, $0.1 + $1.held.byteCount) }
@@ -92,13 +99,18 @@ final class Client {
     /// In the read queue and not yet answered.
     var reads = 0
     var isWaiting = false
-    /// Entry of its last write in `group`, for WAIT.
-    var lastWriteIndex: LogIndex = 0
+    /// In `group`.
+    fileprivate(set) var written = AwaitedWrites()
+    fileprivate var writtenElsewhere: [GroupID: AwaitedWrites] = [:]
     /// Waits for its earlier requests of the other kind.
     var held = HeldRequests()
 
     fileprivate func start(_ kind: RequestKind, in group: GroupID) {
-        if self.group != group { (self.group, self.lastWriteIndex) = (group, 0) }
+        if self.group != group {
+            if self.written.lastIndex > 0 { self.writtenElsewhere[self.group] = self.written }
+            self.written = self.writtenElsewhere.removeValue(forKey: group) ?? AwaitedWrites()
+            self.group = group
+        }
         switch kind {
         case .write: self.writes += 1
         case .read: self.reads += 1
@@ -111,9 +123,11 @@ final class Client {
         switch kind {
         case .write:
             self.writes -= 1
-            if index > 0 { self.lastWriteIndex = index }
+            if index > 0 { self.written.add(at: index) }
         case .read: self.reads -= 1
-        case .wait: self.isWaiting = false
+        case .wait:
+            self.isWaiting = false
+            self.written.noteReported()
         case nil: break
         }
         return !self.held.isEmpty

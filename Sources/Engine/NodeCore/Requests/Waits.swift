@@ -7,11 +7,30 @@ struct Wait {
     var replicas: Int
     var deadline: Instant
     var index: LogIndex
-    /// Under which the leader was asked last; 0 where this node leads.
+    /// Of all its questions to the leader, since an answer may arrive after the next question. 0 before the first.
     var ticket: UInt64
     var asked: Instant
     /// The most nodes, beside one, that were known to hold the writes.
     var best = 0
+}
+
+/// What a client's WAIT in one group is about. An index alone does not identify its writes:
+///
+/// 1. A write is acknowledged at index 140. The next primary's log ends at 100.
+/// 2. Other writes take that log beyond 140 on all replicas.
+struct AwaitedWrites {
+    private(set) var lastIndex: LogIndex = 0
+    private(set) var mayBeLost = false
+    private var isReported = false
+
+    /// The first write after a WAIT ends the doubt about earlier ones.
+    mutating func add(at index: LogIndex) {
+        if self.isReported { self = AwaitedWrites() }
+        self.lastIndex = index
+    }
+
+    mutating func doubt() { self.mayBeLost = self.lastIndex > 0 }
+    mutating func noteReported() { self.isReported = true }
 }
 
 /// The WAIT commands in progress, oldest first.
@@ -30,10 +49,12 @@ struct Waits {
 
     /// - Returns: the ticket for a question to the leader.
     mutating func ask(_ at: Int, now: Instant) -> UInt64 {
-        self.lastTicket += 1
-        self.all[at].ticket = self.lastTicket
+        if self.all[at].ticket == 0 {
+            self.lastTicket += 1
+            self.all[at].ticket = self.lastTicket
+        }
         self.all[at].asked = now
-        return self.lastTicket
+        return self.all[at].ticket
     }
 
     /// - Returns: whether a client waits for this answer.
@@ -43,8 +64,8 @@ struct Waits {
         return true
     }
 
-    mutating func removeIfFinished(_ at: Int, now: Instant) -> Wait? {
+    mutating func removeIfFinished(_ at: Int, now: Instant, mayBeLost: Bool) -> Wait? {
         let wait = self.all[at]
-        return wait.best >= wait.replicas || now >= wait.deadline ? self.all.remove(at: at) : nil
+        return mayBeLost || wait.best >= wait.replicas || now >= wait.deadline ? self.all.remove(at: at) : nil
     }
 }

@@ -265,6 +265,7 @@ package final class TailKeeper: CorePart {
         let answered = group.origin.firstUnapplied - 1
         let lost = answered - min(answered, applied ?? 0)
         if lost > 0 {
+            self.desk.clients.doubtWrites(in: group.id)
             self.effects.events.append(.writesLost(group.id, count: Int(lost)))
             self.reports.lost.append((group.id, term, lost))
         }
@@ -314,6 +315,7 @@ package final class TailKeeper: CorePart {
         guard OriginStream.nodeRun(run) == OriginStream.nodeRun(group.origin.run) else { return }
         // Which of the answered ones were lost only the files of the quarantine can tell.
         if group.origin.firstUnapplied > 1 || group.origin.hasSent { self.noteEnd(of: group, isCounted: false) }
+        self.desk.clients.doubtWrites(in: group.id)
         var given: [(ClientID, Int)] = []
         group.origin.giveUpSent { given.append(($0, $1)) }
         group.origin.beginAnew(as: run, now: self.now)

@@ -248,6 +248,13 @@ extension RedisConnection {
         if self.state.tracking?.awaitsScript == true { self.server.trackers.track(keys, for: self.id, in: space) }
     }
 
+    /// A transaction has asked for tracking itself. Its reads are over by then, so the client must not remember them.
+    func invalidateReads(of command: [UInt8]) {
+        let (id, keys) = command.withUnsafeBytes { (CommandReader($0)?.id, CommandTable.keysRead(by: $0)) }
+        if id?.isScript == true { self.invalidations.add(.everything) }
+        if !keys.isEmpty { self.invalidations.add(.keys(keys)) }
+    }
+
     /// A request has got its reply.
     func sendInvalidations(after purpose: Purpose) {
         self.invalidations.noteAnswered()
