@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import urllib.request
 from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
 
 import psycopg
 import pytest
@@ -39,7 +40,7 @@ def ledger(node):
 def unknown_losses(node):
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with opener.open(f"http://{HOST}:{PORT + 400 + node}/metrics", timeout=TIMEOUT) as metrics:
-        return "\nkintsugi_unknown_losses 1" in metrics.read().decode()
+        return int(metrics.read().decode().split("\nkintsugi_unknown_losses ")[1].split()[0])
 
 
 @contextmanager
@@ -108,6 +109,7 @@ def test_recover_takes_the_best_copy_of_postgres_and_keeps_the_s3_key(tmp_path):
         behind, ahead = (node for node in NODES if node != holder)
         cluster.stop(behind)
         eventually("a primary", lambda: attempt(lambda: sql(ahead, "update item set id = 2")))
+    lost_at = datetime.now(UTC)
     with recovered(tmp_path / "old", behind, ahead) as receipt:
         new = Command("--connect", f"{HOST}:{PORT + 1}")
         assert new("files", "env")["secret_key"] == key["secret_key"]
@@ -116,6 +118,10 @@ def test_recover_takes_the_best_copy_of_postgres_and_keeps_the_s3_key(tmp_path):
         assert sql(1, "select distinct id from item order by id") == [(2,), (3,)]
         assert any("rolled back" in line and "writes lost: unknown" in line for line in ledger(1))
         eventually("the metric", lambda: unknown_losses(1))
+        for name in "default", "shop":
+            eventually(f"the loss of {name}", lambda name=name: None in failovers(new, name))
+        (blackout,) = (each for each in new("incidents")["incidents"] if each["cause"] == "all down")
+        assert datetime.fromisoformat(blackout["occurred"]["after"]) < lost_at
 
 
 @pytest.mark.long

@@ -47,6 +47,13 @@ import Testing
         self.expect(.degraded, "node 1 is partitioned")
     }
 
+    @Test func aNodeWithAStuckDiskIsNotDown() {
+        self.reports = [report(), report(of: 2, silent: [1: 9]), report(of: 3, silent: [1: 9])]
+        self.reports[0].status.state = .sick
+        self.reports[0].status.disk = .stuck
+        self.expect(.degraded, "node 1 is unable to write to disk")
+    }
+
     @Test func whatIsWrongWithOneNodeShowsAtAll() {
         let faults: [(words: String, change: (inout NodeReport) -> Void)] = [
             ("unable to write to disk", { $0.status.state = .sick }),

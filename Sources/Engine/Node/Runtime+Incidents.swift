@@ -56,8 +56,10 @@ extension Runtime {
     func checkDirectory() {
         guard !self.isCheckingDirectory else { return }
         self.isCheckingDirectory = true
-        self.snapshots.perform { [directory, gauge, inbox, hasServed, segmentBytes = self.configuration.segmentBytes] in
-            if hasServed { directory.markAlive() }
+        // A stuck disk stores no facts. If all nodes die with one, only their absence can account for that time.
+        let isAlive = self.hasServed && self.core.disks.disk.fault != .stuck
+        self.snapshots.perform { [directory, gauge, inbox, segmentBytes = self.configuration.segmentBytes] in
+            if isAlive { directory.markAlive() }
             gauge.measureJournal(in: directory.journalPath, segmentBytes: segmentBytes)
             inbox.checkedDirectory(isFull: directory.isSpaceExhausted, room: gauge.room(around: directory.path))
         }

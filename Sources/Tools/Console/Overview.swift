@@ -76,8 +76,8 @@ package struct Overview: Encodable, Sendable {
     ) {
         let peers = peers.filter { $0.status.id != own.status.id }
         let up = (own.status.peers ?? []).filter(\.up).map(\.id)
-        // A peer that answers although this node cannot reach it is partitioned, or has only just failed.
-        let current = [own] + peers.filter { up.contains($0.status.id) || !$0.has_majority }
+        // A peer that answers although this node cannot reach it is partitioned, has a stuck disk, or has only just failed.
+        let current = [own] + peers.filter { up.contains($0.status.id) || !$0.has_majority || $0.status.disk == .stuck }
         let all = [own] + peers + outdated
         self.cluster = own.cluster
         self.node = own.status.id

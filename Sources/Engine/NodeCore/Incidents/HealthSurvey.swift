@@ -50,7 +50,7 @@ package final class HealthSurvey: CorePart {
 
     /// When all nodes die together, none is left to see it. So each reports its own absence, which lasts until it serves.
     private func ownAbsence() -> [Symptom] {
-        guard self.servesSince == nil, let lastAlive = self.configuration.lastAlive, !self.proof.identity.beganEmpty,
+        guard self.servesSince == nil, let lastAlive = self.book.lastAlive, !self.proof.identity.beganEmpty,
             self.hasNotedAbsence || self.table.isCatalogCurrent, !self.roster.register.isLeaving(self.me)
         else { return [] }
         let start = self.configuration.wall

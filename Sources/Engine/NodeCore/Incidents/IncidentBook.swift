@@ -11,6 +11,7 @@ package final class IncidentBook: CorePart {
     /// Facts that are not over, or that the ledger may lack.
     var outbox: FactSet
     var clock: LedgerClock
+    private var inheritance: Inheritance?
     /// The node has taken clients in this run.
     var hasServed = false
     private(set) var alertUntil = Instant(nanoseconds: 0)
@@ -29,11 +30,13 @@ package final class IncidentBook: CorePart {
         self.conditions = ConditionSet(me: configuration.me.node, run: configuration.run)
         self.outbox = configuration.openIncidents.facts
         self.clock = LedgerClock(Reading(table.now, wall: configuration.wall))
+        self.inheritance = Inheritance(table.recovered, of: configuration.me)
         super.init(table)
         self.resume(self.outbox) { _ in true }
     }
 
     var reading: Reading { self.clock.reading(at: self.now) }
+    var lastAlive: WallTime? { self.inheritance?.end ?? self.configuration.lastAlive }
     package var hasOpenIncidents: Bool { !self.conditions.isEmpty }
 
     /// Takes over facts that their observers will not finish.
@@ -134,13 +137,14 @@ package final class IncidentBook: CorePart {
             before != entry.term
         else { return }
         func leader(_ term: Term) -> NodeID? { group.leaders.first { $0.term == term }?.leader }
+        let isOwn = group.isLeader && group.replica.term == entry.term
         // The entry has the time of the one before it, which is the best date for a change that this run has not seen.
-        let isSeen =
-            group.isLeader && group.replica.term == entry.term || group.leaders.contains { $0.term < entry.term }
-        self.outbox.failovers.take(
-            Failover(
-                of: group.id, term: entry.term, from: leader(before), to: leader(entry.term),
-                at: isSeen ? self.reading.wall : entry.time))
+        let isSeen = isOwn || group.leaders.contains { $0.term < entry.term }
+        var failover = Failover(
+            of: group.id, term: entry.term, from: leader(before), to: leader(entry.term),
+            at: isSeen ? self.reading.wall : entry.time)
+        if isOwn { self.inheritance?.takeOver(by: &failover) }
+        self.outbox.failovers.take(failover)
     }
 
     /// - Parameter space: nil once it is dropped.
@@ -159,6 +163,9 @@ package final class IncidentBook: CorePart {
             }
             for var failover in failovers where failover.key.term >= first {
                 failover.time = self.reading.wall
+                if failover.to == self.configuration.me.node, self.catalog.ledger.facts.failovers[failover.key] == nil {
+                    self.inheritance?.takeOver(by: &failover)
+                }
                 self.outbox.failovers.take(failover)
             }
         }
