@@ -34,7 +34,7 @@ package final class ServiceWatch: CorePart {
         let id = entrance.id
         defer { entrance.isWatched = self.meter.isMeasuring(id) }
         guard id != .system, self.book.hasServed, entrance.copy?.hasClients != false else { return }
-        guard entrance.copy?.isSupervised != true else { return self.followSupervised(id) }
+        guard entrance.copy?.isSupervised != true else { return self.followSupervised(at: entrance) }
         self.followService(at: entrance)
         let isWorking = entrance.isReadPaused || entrance.copy.map { $0.isMidEntry && $0.halt == nil } == true
         entrance.worksSince = isWorking ? entrance.worksSince ?? self.now : nil
@@ -126,8 +126,13 @@ package final class ServiceWatch: CorePart {
         self.meter.served(entrance.id, term: served.term, now: self.now)
     }
 
-    private func followSupervised(_ id: GroupID) {
-        guard let space = self.book.supervised[id] else { return }
+    private func followSupervised(at entrance: Entrance) {
+        let id = entrance.id
+        guard var space = self.book.supervised[id] else { return }
+        // Its record cannot say that it is out while too few nodes can change it. A missing leader alone is no outage.
+        if space.isServing, let lacking = self.outages.nodesLacking(at: entrance), lacking.count > 1 {
+            (space.isServing, space.awaited) = (false, lacking)
+        }
         let absent = self.roster.peers.filter(\.isUnreachable)
         let silence = absent.first { $0.member.node == space.primary && $0.run != 0 }.map { self.now - $0.lastGood }
         self.meter.follow(
