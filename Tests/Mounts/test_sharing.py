@@ -538,6 +538,19 @@ def test_the_holder_of_a_lock_extends_a_file_that_has_grown(mounts, call, reopen
     assert there.read_bytes() == b"2ab\0"
 
 
+@pytest.mark.parametrize("reopens", [False, True])
+def test_the_holder_of_a_lock_copies_all_of_a_file_that_was_shorter(mounts, tmp_path, reopens):
+    here, there = (mount / "f" for mount in mounts)
+    here.write_bytes(b"abc")
+    with here.open("rb") as file, (tmp_path / "copy").open("wb") as copy:
+        for size in (1, 9):
+            there.write_bytes(b"x" * size)
+            with here.open("rb") if reopens else contextlib.nullcontext(file) as locked:
+                fcntl.flock(locked, fcntl.LOCK_SH)
+                assert os.sendfile(copy.fileno(), file.fileno(), 0, 99) == size
+                fcntl.flock(locked, fcntl.LOCK_UN)
+
+
 SCRIBBLER = """
 import mmap, time
 header = mmap.mmap(0, 1)

@@ -64,6 +64,8 @@ package final class ChunkDisk: Sendable {
         var live = 0
         /// All that were written there; those that are gone, or elsewhere by now, too.
         var chunks: [(group: GroupID, name: ChunkName)] = []
+        /// If not, it may hold chunks that the index lacks, and stays for the next start.
+        var wasFullyRead = true
     }
 
     struct Job {
@@ -126,6 +128,8 @@ package final class ChunkDisk: Sendable {
     /// A piece waits for the journal no longer than this: a disk that is always busy with it takes chunks all the same.
     private static let patience = 20
     private static let probeInterval = Nanoseconds.seconds(2)
+    /// Of all segments together, a second apart. Writes wait meanwhile.
+    private static let maxRereads = 3
 
     /// - Parameters:
     ///   - key: of the cluster's hashes.
@@ -277,7 +281,9 @@ package final class ChunkDisk: Sendable {
     func path(of segment: UInt32) -> String { self.directory + "/" + Self.name(of: segment) }
 
     private func run() {
-        var last = self.scan()
+        guard let numbers = self.awaitListing() else { return }
+        self.scan(numbers)
+        var last = numbers.last ?? 0
         let buffer = UnsafeMutableRawBufferPointer.allocate(
             byteCount: ChunkFormat.recordBytes(Chunk.maxBytes), alignment: ChunkFormat.alignment)
         defer { buffer.deallocate() }
@@ -485,11 +491,12 @@ package final class ChunkDisk: Sendable {
     private func free(_ places: [Place], except open: UInt32?) {
         for place in places {
             let path = self.path(of: place.segment)
-            let left = self.state.withLock { state in
+            let isEmpty = self.state.withLock { state -> Bool in
                 state.segments[place.segment, default: Contents()].live -= place.recordBytes
-                return state.segments[place.segment]!.live
+                let contents = state.segments[place.segment]!
+                return contents.live <= 0 && contents.wasFullyRead
             }
-            if left <= 0, place.segment != open {
+            if isEmpty, place.segment != open {
                 self.state.withLock { $0.segments[place.segment] = nil }
                 self.writeList(open: open)
                 unlink(path)
@@ -502,28 +509,74 @@ package final class ChunkDisk: Sendable {
 
     // MARK: The start
 
+    private struct Reading {
+        var found: [(header: ChunkFormat.Header, place: Place)] = []
+        var isComplete: Bool
+    }
+
+    /// The segments' numbers, in order; nil if the disk is closed first. Writes fail until then, because a new segment
+    /// could overwrite an old one.
+    private func awaitListing() -> [UInt32]? {
+        while true {
+            let failure: FileError
+            do throws(FileError) {
+                let names = try Files.names(in: self.directory)
+                return names.compactMap { name in
+                    name.hasSuffix(Self.suffix) ? UInt32(name.dropLast(Self.suffix.count)) : nil
+                }.sorted()
+            } catch {
+                failure = error
+            }
+            if failure.code == ENOENT || failure.code == ENOTDIR { return [] }
+            let (jobs, isClosing) = self.state.withLock { state -> ([Job], Bool) in
+                state.health.note(failure)
+                let jobs = state.waiting
+                state.waiting = []
+                return (jobs, state.isClosing)
+            }
+            for job in jobs { job.done(.failed(failure.description)) }
+            if isClosing { return nil }
+            sleep(1)
+        }
+    }
+
     /// Takes the index from the headers.
-    /// - Returns: the number of the last segment.
-    private func scan() -> UInt32 {
-        let numbers = Files.list(self.directory).compactMap { name in
-            name.hasSuffix(Self.suffix) ? UInt32(name.dropLast(Self.suffix.count)) : nil
-        }.sorted()
-        for number in numbers { self.scan(number, isLast: number == numbers.last) }
+    private func scan(_ numbers: [UInt32]) {
+        var rereads = 0
+        for number in numbers {
+            var reading = self.readHeaders(of: number, isLast: number == numbers.last)
+            while !reading.isComplete, rereads < Self.maxRereads {
+                rereads += 1
+                sleep(1)
+                let again = self.readHeaders(of: number, isLast: number == numbers.last)
+                if again.found.count >= reading.found.count { reading = again }
+            }
+            self.adopt(reading, of: number)
+        }
         if !numbers.isEmpty || self.missingAtStart > 0 { self.writeList(open: nil) }
         self.state.withLock { state in
             state.isScanned = true
             state.changes += 1
         }
-        return numbers.last ?? 0
     }
 
-    private func scan(_ number: UInt32, isLast: Bool) {
+    private func readHeaders(of number: UInt32, isLast: Bool) -> Reading {
         let path = self.path(of: number)
-        guard let fd = try? Files.open(path, O_RDWR) else { return }
+        guard let fd = try? Files.open(path, O_RDONLY) else { return Reading(isComplete: false) }
         defer { Glibc.close(fd) }
         // What a process wrote before it was killed can be read, and is not thereby durable.
         if isLast { fdatasync(fd) }
-        let size = Files.size(fd)
+        let size = Int(lseek(fd, 0, SEEK_END))
+        var isComplete = size >= 0
+        func bytes(at offset: Int, count: Int) -> [UInt8]? {
+            if let read = try? Files.read(fd, at: offset, count: count, path: path) { return read }
+            isComplete = false
+            return nil
+        }
+        func isWhole(_ header: ChunkFormat.Header, _ place: Place) -> Bool {
+            guard let body = bytes(at: place.offset + ChunkFormat.alignment, count: header.length) else { return false }
+            return body.withUnsafeBytes { ChunkFormat.sums(of: $0) } == header.sums
+        }
         var offset = 0
         var found: [(header: ChunkFormat.Header, place: Place)] = []
         // What is read ahead into the page cache would count as contents, also where nothing was ever written.
@@ -533,7 +586,7 @@ package final class ChunkDisk: Sendable {
             let next = Int(lseek(fd, off_t(offset), Self.seekData))
             if next < 0, errno == ENXIO { break }
             offset = max(offset, next / ChunkFormat.alignment * ChunkFormat.alignment)
-            guard let head = try? Files.read(fd, at: offset, count: ChunkFormat.alignment, path: path),
+            guard let head = bytes(at: offset, count: ChunkFormat.alignment),
                 let header = head.withUnsafeBytes({ ChunkFormat.header($0, self.key) })
             else {
                 // Blank, or a header that rotted: whatever comes behind it is found all the same.
@@ -551,33 +604,31 @@ package final class ChunkDisk: Sendable {
             let safe =
                 (found.last.map { $0.place.offset + $0.place.recordBytes } ?? 0) - Self.maxBatchBytes - Chunk.maxBytes
             found.removeAll { record in
-                record.place.offset >= safe && !self.isWhole(record.header, record.place, fd, path)
+                record.place.offset >= safe && !isWhole(record.header, record.place)
             }
         }
         // `recover` merges several disks: a second copy replaces the first only if it is good.
         found.removeAll { header, place in
             self.state.withLock { $0.index[header.group]?[header.name] != nil }
-                && !self.isWhole(header, place, fd, path)
+                && !isWhole(header, place)
         }
+        return Reading(found: found, isComplete: isComplete)
+    }
+
+    private func adopt(_ reading: Reading, of number: UInt32) {
+        let found = reading.found
         let contents = Contents(
-            live: found.reduce(0) { $0 + $1.place.recordBytes }, chunks: found.map { ($0.header.group, $0.header.name) }
-        )
-        guard !found.isEmpty else {
+            live: found.reduce(0) { $0 + $1.place.recordBytes },
+            chunks: found.map { ($0.header.group, $0.header.name) },
+            wasFullyRead: reading.isComplete)
+        if found.isEmpty, reading.isComplete {
             self.writeList(open: nil)
-            unlink(path)
+            unlink(self.path(of: number))
             return
         }
         self.state.withLock { state in
             state.segments[number] = contents
             for (header, place) in found { state.setPlace(place, of: header.name, in: header.group) }
         }
-    }
-
-    private func isWhole(_ header: ChunkFormat.Header, _ place: Place, _ fd: Int32, _ path: String) -> Bool {
-        guard
-            let bytes = try? Files.read(
-                fd, at: place.offset + ChunkFormat.alignment, count: header.length, path: path)
-        else { return false }
-        return bytes.withUnsafeBytes { ChunkFormat.sums(of: $0) } == header.sums
     }
 }

@@ -121,6 +121,8 @@ struct KernelInodes {
 
     func ids(of node: Node) -> [UInt64] { self.ids[node.id] ?? [] }
 
+    func openIDs(of node: Node) -> [UInt64] { self.ids(of: node).filter { self.inodes[$0]?.openCount != 0 } }
+
     /// The one that a lookup would give.
     func current(of node: Node) -> UInt64? {
         self.ids(of: node).last.flatMap { self.inodes[$0]?.isRetired == false ? $0 : nil }

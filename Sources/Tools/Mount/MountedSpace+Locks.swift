@@ -32,9 +32,7 @@ extension MountedSpace {
     }
 
     /// Runs on a thread of its own and holds no mutex while it waits.
-    func acquire(
-        _ lock: FileLock, on node: Node, _ id: UInt64, by handle: UInt64, waits: Bool, isInterrupted: () -> Bool
-    )
+    func acquire(_ lock: FileLock, on node: Node, by handle: UInt64, waits: Bool, isInterrupted: () -> Bool)
         throws(PosixError)
     {
         var pause = Self.pauses.lowerBound
@@ -46,7 +44,9 @@ extension MountedSpace {
                 pause = min(2 * pause, Self.pauses.upperBound)
             } while try self.conflict(with: lock, on: node) != nil
         }
-        try self.withLocked(node) { self.prepareSize(of: node, id) }
+        for id in self.kernel.with({ $0.openIDs(of: node) }) {
+            try self.withLocked(node) { self.prepareSize(of: node, id) }
+        }
     }
 
     private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {

@@ -101,13 +101,13 @@ extension MountedSpace {
         }
     }
 
-    /// The kernel clears the gap between its end of the file and a write beyond that. With an old size:
+    /// With an old size, copies stop short. The kernel also clears the gap between that and a write beyond it:
     ///
     /// 1. Another mount adds a record. A program here takes the lock, and reads the page that has it.
     /// 2. The program writes the next record, and the kernel clears the other one in that page.
     /// 3. A read gives those zeros, and a mapping writes them to the file.
-    private func extendForWriters(_ id: UInt64, to size: UInt64) {
-        guard size > 0, let inode = self.kernel[id], inode.pageWriters > 0, case .wrong = inode.size else { return }
+    private func extendIfWrong(_ id: UInt64, to size: UInt64) {
+        guard size > 0, case .wrong? = self.kernel[id]?.size else { return }
         self.notify(.size(node: id, atLeast: size))
     }
 
@@ -121,7 +121,7 @@ extension MountedSpace {
         return .after(.contents(node: id)) {
             let end = self.kernel[id]?.size.end
             if let end { self.notify(.end(node: id, offset: end.offset, byte: end.byte)) }
-            self.extendForWriters(id, to: min(size, node.lock.withLock { node.size }))
+            self.extendIfWrong(id, to: min(size, node.lock.withLock { node.size }))
             node.lock.withLock {
                 self.kernel.with { inodes in
                     inodes[id]?.includedChanges = changes

@@ -253,9 +253,9 @@ package final class MountedSpace: Sendable {
         case .lock(let lock, let handle, let waits):
             return .later { isInterrupted in
                 do throws(PosixError) {
-                    try self.acquire(lock, on: node, id, by: handle, waits: waits, isInterrupted: isInterrupted)
+                    try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
                 } catch { return Self.failure(error) }
-                let ids = [id] + self.kernel.with { $0.writers(of: node, beside: id) }
+                let ids = self.kernel.with { $0.openIDs(of: node) }
                 return ids.reduce(FuseReply.done) { self.refreshingPages(of: node, $1, then: $0) }
             }
         case .mknod(let name, let mode, let device):
