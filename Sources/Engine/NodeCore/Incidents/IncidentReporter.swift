@@ -78,9 +78,9 @@ package final class IncidentReporter: CorePart {
             return self.effects.marks.reach(.frozenBeforeLedger)
         }
         self.book.noteSupervisedFailovers()
-        for record in self.legacy.records(from: &self.book.outbox, for: catalog, now: self.book.reading.wall) {
-            self.tell(.report(record))
-        }
+        let records = self.legacy.records(
+            from: &self.book.outbox, for: catalog, supervised: self.book.supervised, now: self.book.reading.wall)
+        for record in records { self.tell(.report(record)) }
         guard let since = catalog.ledger.since else { return }
         // After an upgrade, logs and PostgreSQL's records have terms from before the ledger.
         if !catalog.legacy.isEmpty {
