@@ -55,7 +55,7 @@ package final class HealthSurvey: CorePart {
         else { return [] }
         let start = self.configuration.wall
         let absence = Symptom(
-            .allDown, of: self.me, run: self.configuration.run - 1,
+            .allDown, of: self.me, run: self.book.lastRun,
             window: start.nanoseconds - min(lastAlive, start).nanoseconds)
         self.hasNotedAbsence = true
         self.book.notice(absence, since: self.turn.startedAt)

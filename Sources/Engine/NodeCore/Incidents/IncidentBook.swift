@@ -37,6 +37,8 @@ package final class IncidentBook: CorePart {
 
     var reading: Reading { self.clock.reading(at: self.now) }
     var lastAlive: WallTime? { self.inheritance?.end ?? self.configuration.lastAlive }
+    /// A recovered disk has none. Otherwise the cluster's end would pass for part of its survivor's earlier absence.
+    var lastRun: Run { self.inheritance == nil ? self.configuration.run - 1 : 0 }
     package var hasOpenIncidents: Bool { !self.conditions.isEmpty }
 
     /// Takes over facts that their observers will not finish.
