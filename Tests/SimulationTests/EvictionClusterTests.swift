@@ -104,6 +104,13 @@ import Testing
         #expect(self.size() >= 30)
     }
 
+    @Test func aWatchDoesNotOutliveALostTail() throws {
+        for seed in Sweep(0..<20) {
+            _ = try World.run(
+                SimulationOptions(token: "\(seed)+workload=evicting+strategy=primary-backup+faults=tails"))
+        }
+    }
+
     @Test(arguments: Strategy.allCases) func evictingRunsHold(strategy: Strategy) throws {
         let sweep = Sweep(0..<10)
         let reports = try sweep.map {

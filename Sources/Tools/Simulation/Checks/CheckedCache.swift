@@ -83,3 +83,16 @@ final class CheckedCache: StateMachine, DigestedState, EvictingState {
         self.cache.command(settingQuota: quota, policy: policy)
     }
 }
+
+extension CheckedCache: HostedState {
+    var count: Int { self.cache.count }
+    var summaryVersion: UInt64 { self.cache.summaryVersion }
+    var summary: [UInt8] {
+        get { self.cache.summary }
+        set { self.cache.summary = newValue }
+    }
+
+    func takeWatched() -> Set<[UInt8]>? { self.cache.takeWatched() }
+    func watch(_ subject: [UInt8], isWatched: Bool) { self.cache.watch(subject, isWatched: isWatched) }
+    func forgetIndexes(in command: UnsafeMutableRawBufferPointer) { self.cache.forgetIndexes(in: command) }
+}

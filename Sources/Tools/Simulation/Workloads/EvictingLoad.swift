@@ -7,7 +7,7 @@ import Replication
 /// memory in the others. No client deletes a key, and none expires.
 final class EvictingLoad: WorldPart, SimulatedLoad {
     enum Question {
-        case watch(key: [UInt8])
+        case watch(key: [UInt8], rollbacks: Int?)
         case transaction(wasAbsent: Bool)
         case other
     }
@@ -22,6 +22,9 @@ final class EvictingLoad: WorldPart, SimulatedLoad {
     private var lastClient = EvictingLoad.clients.lowerBound
     private var open: [ClientID: (question: Question, node: Int, life: Int)] = [:]
     private var evictedKeys = 0
+    private var lastWritten = ""
+    /// It watches the latest write, which is the likeliest to be lost, for as long as a failover takes.
+    private var watchesTails: Bool { self.options.faults == .tails }
 
     /// Without a quota, the limit depends on the size of `default` and on which nodes are connected.
     var limits: ClosedRange<Int> { self.quota > 0 ? self.quota...self.quota : 8 << 10...18 << 10 }
@@ -74,11 +77,15 @@ final class EvictingLoad: WorldPart, SimulatedLoad {
         let value = String(repeating: "v", count: 40 + Int(self.random.below(60)))
         switch self.random.below(16) {
         case 0..<3: ask(.read, .get, key)
-        case 3: ask(.read, .watch, key, as: .watch(key: Array(key.utf8)))
+        case 3:
+            let key = self.watchesTails ? self.lastWritten : key
+            ask(.read, .watch, key, as: .watch(key: Array(key.utf8), rollbacks: node.core!.desk.rollbacks[group]))
         // Few keys are without an expiry, so that every policy finds victims.
         case 4: ask(.write, .persist, "page:\(self.random.below(6))")
         case 5: ask(.write, .hset, "cart", "\(self.random.below(3))", value)
-        default: ask(.write, .set, key, value, "ex", "\(900_000_000 + self.random.below(1000))")
+        default:
+            self.lastWritten = key
+            ask(.write, .set, key, value, "ex", "\(900_000_000 + self.random.below(1000))")
         }
     }
 
@@ -105,19 +112,21 @@ final class EvictingLoad: WorldPart, SimulatedLoad {
         guard let question = self.open.removeValue(forKey: reply.client)?.question, reply.outcome == .answered
         else { return true }
         switch question {
-        case .watch(let key):
+        case .watch(let key, let rollbacks):
             guard let state = WatchReply(bytes), let group = self.group else { break }
             let wasAbsent = state.wasAbsent(0)
             let mark = WatchMark(
                 database: 0, index: state.index, wasAbsent: wasAbsent || self.options.bug == .evictsUnwatched)
             let watch = withUnsafeBytes(of: mark.rawValue.littleEndian) { Array($0) } + key
             let command = CommandCoding.encode(.exec, [[1, 0, 0, 0], watch, CommandCoding.encode(.exists, [key])])
-            self.after(self.random.below(.milliseconds(200))) {
-                self.ask(.transaction(wasAbsent: wasAbsent), .write, command, of: group, at: node)
+            let life = node.life
+            self.after(self.random.below(.milliseconds(self.watchesTails ? 1000 : 200))) {
+                // Otherwise a connection would have aborted it, or ended with its node.
+                let counts = !self.mayLoseTails || node.life == life && node.core?.desk.rollbacks[group] == rollbacks
+                self.ask(counts ? .transaction(wasAbsent: wasAbsent) : .other, .write, command, of: group, at: node)
             }
         case .transaction(let wasAbsent):
-            // Under primary-backup, the state that WATCH saw may have been cut off.
-            if !self.mayLoseTails, bytes.elementsEqual("*1\r\n:\(wasAbsent ? 1 : 0)\r\n".utf8) {
+            if bytes.elementsEqual("*1\r\n:\(wasAbsent ? 1 : 0)\r\n".utf8) {
                 throw Violation(.watchedKeysAbort, "EXEC runs at node \(node.number), although its key has changed")
             }
         case .other: break
