@@ -6,7 +6,6 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from harness.nodes import ENVIRONMENT, TIMEOUT, Cluster, eventually
-from harness.testing import BINARY
 
 
 @contextmanager
@@ -22,7 +21,7 @@ def mounted(
     keys = {"AWS_ACCESS_KEY_ID": key["access_key"], "AWS_SECRET_ACCESS_KEY": key["secret_key"]}
     with (
         path.with_suffix(".log").open("w") as log,
-        subprocess.Popen([*launcher, str(BINARY), *words], env=ENVIRONMENT | keys, stderr=log) as process,
+        subprocess.Popen([*launcher, str(cluster.binary), *words], env=ENVIRONMENT | keys, stderr=log) as process,
     ):
         try:
             eventually("the mount", path.is_mount)
