@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -162,6 +163,11 @@ class Cluster:
             if code := self._processes[node].wait(TIMEOUT):
                 raise Failure(f"node {node} exited with {code}")
             del self._processes[node]
+
+    def suspend(self, node: int) -> None:
+        """Returns when all its threads have stopped. On a busy machine, they go on for a while after the signal."""
+        os.kill(self.pid(node), signal.SIGSTOP)
+        os.waitid(os.P_PID, self.pid(node), os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def kill(self, *nodes: int) -> None:
         for node in nodes:

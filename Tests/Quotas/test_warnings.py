@@ -78,7 +78,7 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
     client = connect(cluster, primary, number)
     client.set("n", 0)
     assert connect(cluster, backup, number).get("n") == b"0"
-    os.kill(cluster.pid(backup), signal.SIGSTOP)
+    cluster.suspend(backup)
     assert [client.incr("n") for _ in range(5)] == [1, 2, 3, 4, 5]
     cluster.kill(*NODES)
     cluster.start(*(node for node in NODES if node != primary))
@@ -104,6 +104,6 @@ def test_writes_lost_while_all_nodes_were_down_are_shown(cluster):
 
 def test_a_scrub_waits_for_a_slow_node(cluster):
     cluster.start(*NODES)
-    os.kill(cluster.pid(3), signal.SIGSTOP)
+    cluster.suspend(3)
     threading.Timer(3, os.kill, [cluster.pid(3), signal.SIGCONT]).start()
     assert [bool(node["last_pass"]) for node in cluster.ask("scrub", "--now")["nodes"]] == [True] * 3

@@ -34,7 +34,7 @@ class Story:
         self.primary = space(cluster, "show s")["leader"]
         (self.backup,) = set(created["nodes"]) - {self.primary}
         assert self.connect(self.backup).get("kept") == b"20"
-        os.kill(cluster.pid(self.backup), signal.SIGSTOP)
+        cluster.suspend(self.backup)
         for _ in range(10):
             self.client.set("key", "lost")
 
@@ -43,7 +43,7 @@ class Story:
         return redis.Redis(HOST, port, self.number, socket_timeout=TIMEOUT, retry=Retry(NoBackoff(), 0))
 
     def fail_over(self):
-        os.kill(self.cluster.pid(self.primary), signal.SIGSTOP)
+        self.cluster.suspend(self.primary)
         self.cluster.kill(self.backup)
         self.cluster.start(self.backup, waits=False)
         self.insist("KINTSUGI SPACE ALTER s MIN-COPIES 1")
