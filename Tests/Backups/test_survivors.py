@@ -117,7 +117,8 @@ def test_recover_takes_the_best_copy_of_postgres_and_keeps_the_s3_key(tmp_path):
         eventually("a primary", lambda: attempt(lambda: sql(1, "insert into item values (3)")))
         assert sql(1, "select distinct id from item order by id") == [(2,), (3,)]
         assert any("rolled back" in line and "writes lost: unknown" in line for line in ledger(1))
-        eventually("the metric", lambda: unknown_losses(1))
+        # The rollback, and the outage that lists each space's failover.
+        eventually("the metric", lambda: unknown_losses(1) == 2)
         for name in "default", "shop":
             eventually(f"the loss of {name}", lambda name=name: None in failovers(new, name))
         (blackout,) = (each for each in new("incidents")["incidents"] if each["cause"] == "all down")
