@@ -85,6 +85,20 @@ def test_empty_directories_rejoin_a_cluster_but_found_none(tmp_path):
         assert Cache(cluster).read(1) == []
 
 
+def test_recover_refuses_a_survivor_whose_chunks_cannot_be_listed(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
+        cluster.start(*NODES)
+        Cache(cluster).write(1, 0)
+    chunks = tmp_path / "1/chunks"
+    shutil.rmtree(chunks, ignore_errors=True)
+    chunks.symlink_to(tmp_path / "unmounted")
+    words = ("recover", "--dir", tmp_path / "new", "--survivors", tmp_path / "1")
+    code, refusal = run(*words)
+    assert code and str(chunks) in str(refusal)
+    chunks.unlink()
+    assert run(*words)[0] == 0
+
+
 def test_setup_prepares_a_record_that_does_not_count_yet(tmp_path):
     subprocess.run([BINARY, "init", "--peers", HOST, "--out", tmp_path / "seed"], check=True)
     subprocess.run([BINARY, "setup", "--seed", tmp_path / "seed", "--into", tmp_path / "etc"], check=True)

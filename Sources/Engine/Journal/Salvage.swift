@@ -24,6 +24,8 @@ package struct Survivor: Sendable {
     package let authority: ClusterSeed.Authority
     /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
     fileprivate let runs: PeerRuns
+    /// The names of its files of chunks.
+    fileprivate let segments: [String]
 
     /// - Parameter path: of a data directory, or of one that was put aside within it (`lost-*`).
     package init(at path: String) throws(DirectoryRefused) {
@@ -51,6 +53,7 @@ package struct Survivor: Sendable {
                 runs.add(node.member, .none)
             }
             self.runs = runs
+            self.segments = try Files.names(in: path).contains("chunks") ? Files.names(in: path + "/chunks") : []
         } catch let refused as DirectoryRefused {
             throw refused
         } catch {
@@ -215,18 +218,18 @@ package enum Salvage {
     {
         let all = [survivor] + others
         var groups: [RecoveredGroup] = []
-        var sources: [String] = []
+        var sources: [Survivor] = []
         for id in Set(all.flatMap { $0.groups.map(\.group) }).sorted() {
             let source = all.filter { $0[id] != nil }.max { $0.end(of: id) < $1.end(of: id) }!
             if let mark = source[id]!.snapshot {
                 try Self.copySnapshot(id, mark, from: source.path, to: path, beside: all)
             }
             groups.append(source[id]!)
-            if !sources.contains(source.path) { sources.append(source.path) }
+            if !sources.map(\.path).contains(source.path) { sources.append(source) }
         }
         // Chunks do not pass through the log, so any survivor may have the only copy. Of two copies the later one counts.
-        let rest = all.map(\.path).filter { !sources.contains($0) }
-        try Self.copyContents(from: (rest + sources).map { $0 + "/chunks" }, to: path + "/chunks")
+        let rest = all.filter { !sources.map(\.path).contains($0.path) }
+        try Self.copyContents(from: rest + sources, to: path + "/chunks")
         let runs = all.flatMap(\.runs.members).map { (member: $0.member, run: $0.marks.map(\.run).max() ?? 0) }
         return Heritage(
             cluster: survivor.identity.cluster, node: survivor.identity.node, address: survivor.address,
@@ -365,14 +368,14 @@ package enum Salvage {
     }
 
     /// Large contents of files, of all survivors. The segments are renumbered; the first start drops duplicate chunks.
-    private static func copyContents(from directories: [String], to: String) throws {
+    private static func copyContents(from survivors: [Survivor], to: String) throws {
         try Files.makeDirectory(to)
         var count = 0
-        for from in directories {
-            for name in ((try? Files.names(in: from)) ?? []).sorted() {
+        for survivor in survivors {
+            for name in survivor.segments {
                 count += 1
                 let number = String(100_000_000 + count).dropFirst()
-                try Self.copy("\(from)/\(name)", to: "\(to)/\(number)\(name.drop(while: \.isNumber))")
+                try Self.copy("\(survivor.path)/chunks/\(name)", to: "\(to)/\(number)\(name.drop(while: \.isNumber))")
             }
         }
         try Files.syncDirectory(to)
