@@ -237,6 +237,16 @@ def test_materialized_views_and_arrays_keep_their_contents(cluster, old_server, 
     assert contents() == counts
 
 
+@pytest.mark.long
+def test_an_import_commits_synchronously_whatever_the_space_sets(cluster, old_server, create):
+    schema = "create materialized view seen as select current_setting('synchronous_commit')"
+    space = create("--copies=1")
+    space.run("drop table t; alter database other set synchronous_commit = off")
+    cluster.ask("space", "import", "other", old_database(old_server, "hasty", schema))
+    assert space.run("table seen") == ["on"]
+    assert space.run("show synchronous_commit") == ["off"]
+
+
 def test_an_import_analyzes_and_compares_row_counts(old_server, create, refusal):
     # Loading `orders` adds a row to the other table.
     schema = r"""create table "a ""\log" (id int);

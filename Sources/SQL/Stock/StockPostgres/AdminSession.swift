@@ -13,7 +13,7 @@ final class AdminSession {
         "default_transaction_isolation=read\\ committed", "search_path=public", "log_statement=none",
         "log_duration=off",
         "log_min_duration_statement=-1", "jit=off", "standard_conforming_strings=on", "client_encoding=UTF8",
-        "role=none", "local_preload_libraries=",
+        "role=none", "local_preload_libraries=", "synchronous_commit=on",
     ].map { "-c " + $0 }.joined(separator: " ")
 
     let wire: Wire

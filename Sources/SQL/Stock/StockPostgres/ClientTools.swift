@@ -24,7 +24,8 @@ struct ClientTools {
         }
         let database =
             "--dbname=host=\(ChildProcess.home)/run port=\(CopyDirectory.serverPort) dbname=\(self.space.name) user=\(role) "
-            + "options='-c default_transaction_read_only=off -c idle_session_timeout=0 -c role=none -c array_nulls=on'"
+            + "options='-c default_transaction_read_only=off -c idle_session_timeout=0 -c role=none -c array_nulls=on "
+            + "-c synchronous_commit=on'"
         let home = try Files.open(self.space.directory.path, O_RDONLY | O_DIRECTORY)
         defer { close(home) }
         let logPath = "\(self.space.directory.path)/\(tool).log"
