@@ -376,6 +376,16 @@ import Testing
         #expect(try a.rest(after: []).isEmpty && a.isEnded)
     }
 
+    @Test func subscribersAreATypeOfTheirOwn() throws {
+        let server = try TestServer()
+        defer { try? server.stop() }
+        let (client, subscriber) = (try server.connect(), try server.connect())
+        _ = try subscriber.ask("SUBSCRIBE", "news")
+        #expect(try client.ask("CLIENT", "LIST", "TYPE", "pubsub").contains(" sub=1 "))
+        #expect(try client.ask("CLIENT", "KILL", "TYPE", "normal") == ":0\r\n")
+        #expect(try client.ask("CLIENT", "KILL", "TYPE", "pubsub") == ":1\r\n")
+    }
+
     /// A transaction and what it watches have to fit into one command.
     @Test func transactionsAreBounded() throws {
         let server = try TestServer()

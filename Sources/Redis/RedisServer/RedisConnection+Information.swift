@@ -85,12 +85,12 @@ extension RedisConnection {
             + "lib-name=\(library[0]) lib-ver=\(library[1])"
     }
 
-    /// Whether a TYPE of CLIENT LIST or KILL stands for ordinary clients, as all here are; nil, with an error, for
-    /// none.
-    private func isNormalType(_ word: UnsafeRawBufferPointer) -> Bool? {
-        if spells(word, "normal") { return true }
-        let others: [StaticString] = ["master", "replica", "slave", "pubsub"]
-        if others.contains(where: { spells(word, $0) }) { return false }
+    /// Selects the clients of a TYPE of CLIENT LIST or KILL. For an unknown one, it answers with an error.
+    private func filter(ofType word: UnsafeRawBufferPointer) -> ((RedisConnection) -> Bool)? {
+        if spells(word, "normal") { return { $0.subscriptions.isEmpty } }
+        if spells(word, "pubsub") { return { !$0.subscriptions.isEmpty } }
+        let others: [StaticString] = ["master", "replica", "slave"]
+        if others.contains(where: { spells(word, $0) }) { return { _ in false } }
         self.fail("ERR Unknown client type '", word, "'")
         return nil
     }
@@ -98,8 +98,8 @@ extension RedisConnection {
     private func clientList(_ arguments: RedisArguments) {
         var chosen = self.server.connections.values.sorted { $0.id < $1.id }
         if arguments.count == 4, arguments.isWord(2, "type") {
-            guard let isNormal = self.isNormalType(arguments[3]) else { return }
-            if !isNormal { chosen = [] }
+            guard let isOfType = self.filter(ofType: arguments[3]) else { return }
+            chosen = chosen.filter(isOfType)
         } else if arguments.count > 3, arguments.isWord(2, "id") {
             var ids: [ConnectionID] = []
             for at in 3..<arguments.count {
@@ -146,8 +146,8 @@ extension RedisConnection {
                 }
                 filters.append { $0.userName == value }
             } else if arguments.isWord(at, "type") {
-                guard let isNormal = self.isNormalType(arguments[at + 1]) else { return }
-                if !isNormal { filters.append { _ in false } }
+                guard let isOfType = self.filter(ofType: arguments[at + 1]) else { return }
+                filters.append(isOfType)
             } else if arguments.isWord(at, "skipme") {
                 guard arguments.isWord(at + 1, "yes") || arguments.isWord(at + 1, "no") else {
                     return self.fail("ERR syntax error")
