@@ -153,6 +153,37 @@ struct GoldenTests {
         try self.run("simulate", ["--seed", "1", "--ticks", "10"])
     }
 
+    @Test func backups() throws {
+        let cluster = try TestCluster(nodes: 1)
+        let scratch = try TemporaryDirectory()
+        let target = scratch.path + "/backups"
+        try self.run("space create", "carts", in: cluster)
+        try self.run("backup status", in: cluster)
+        let backup = try self.run("backup create", target, in: cluster)
+        try self.run("backup status", in: cluster)
+        try self.run("backup list", target, in: cluster)
+        try self.run("backup verify", target, in: cluster)
+        try self.run("backup restore", target, "--space", "carts", "--replace", in: cluster)
+        try self.run("backup prune", target, "--keep", "1", in: cluster)
+        try self.run("backup remove", target, "--id", try #require(backup["id"] as? String), in: cluster)
+        try self.run("backup unschedule", in: cluster)
+    }
+
+    @Test func usersAndSecrets() throws {
+        let cluster = try TestCluster(nodes: 1)
+        try self.run("connect", "default", in: cluster)
+        try self.run("user add", "app", "--space", "default", "--can", "read", in: cluster)
+        try self.run("user grant", "app", "--space", "default", "--can", "write", in: cluster)
+        try self.run("user passwd", "app", in: cluster)
+        try self.run("user list", in: cluster)
+        try self.run("user remove", "app", in: cluster)
+        try self.run("key rotate", in: cluster)
+        try self.run("ca create", in: cluster)
+        try self.run("ca show", in: cluster)
+        try self.run("ca rotate", in: cluster)
+        try self.run("audit", in: cluster)
+    }
+
     @Test func malformedRequestsAreAnsweredWithTheirUsage() throws {
         let cluster = try TestCluster(nodes: 1)
         let expected = [
