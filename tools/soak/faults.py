@@ -66,6 +66,8 @@ class Fault:
     is_long: bool = False
     # The node loses synced bytes.
     destroys: bool = False
+    # A backup of all spaces has to succeed before the cluster is healthy again.
+    backs_up: bool = False
     # No other command runs beside it.
     is_command: bool = False
     # The longest pause at healthy nodes, in seconds, by the fault model. None if it takes the majority.
@@ -242,7 +244,7 @@ FAULTS = {
         lambda scene: stopped(postgres_server(scene)), ("postgres failed",), is_long=True, pause=15
     ),
     "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True, pause=15),
-    "hung-backup": Fault(hang_backup_target, is_long=True),
+    "hung-backup": Fault(hang_backup_target, backs_up=True, is_long=True),
 }
 MAINTENANCE = ("restart", "drain")
 CUTS = ("cut-off", "deaf", "mute", "broken-link")

@@ -130,7 +130,7 @@ class Rounds:
         return self._random.choice([pair for pair in pairs if (pair[0] in MAINTENANCE) == wants_maintenance] or pairs)
 
     def _draw_scale(self, scene: Scene, operator: Command | None) -> Scale:
-        copies_all = scene.fault.destroys or scene.fault.remedy or isinstance(operator, Backup)
+        copies_all = scene.fault.destroys or scene.fault.remedy or scene.fault.backs_up or isinstance(operator, Backup)
         copied = sum(space["bytes"] for space in self._cluster.spaces().values()) if copies_all else 0
         scale = draw_scale(scene.random, self._options.largest * MEGABYTE, copied)
         return replace(scale, value_bytes=min(scale.value_bytes, self._options.largest_value))
