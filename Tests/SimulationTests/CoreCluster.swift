@@ -298,6 +298,7 @@ final class CoreCluster {
     static func size(of message: PeerMessage) -> Int {
         switch message {
         case .forward(let forward): return 64 + forward.block.commands.count
+        case .report(_, let json): return 64 + json.count
         case .replica(let message):
             guard case .append(let append) = message.body else { return 64 }
             return append.entries.reduce(64) { $0 + $1.payload.count }

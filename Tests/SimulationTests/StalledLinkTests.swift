@@ -75,11 +75,53 @@ import Testing
         #expect(self.terms == before)
     }
 
-    /// How often a leader changes in 20 s in which the follower's large packets are lost.
-    private func movesAroundFollower(eachTime step: () -> Void = {}) -> Term {
-        self.cluster.delay = { [follower] from, _, message in
-            from == follower && CoreCluster.size(of: message) > 600 ? Self.forever : 0
+    /// - Parameter pads: release 0.8.0 sends no padding.
+    private func loseLargePackets(of node: UInt32, pads: Bool = true) {
+        self.cluster.delay = { from, _, message in
+            if case .report = message, !pads { return 0 }
+            return from == node && CoreCluster.size(of: message) > 600 ? Self.forever : 0
         }
+    }
+
+    /// Tells both ends that their link is busy, as the transport does during a large write.
+    private func runWithBusyLink(for length: Nanoseconds) {
+        for _ in 0..<length / .milliseconds(50) {
+            self.cluster.run(.milliseconds(50))
+            for (node, peer) in [(self.leader, self.follower), (self.follower, self.leader)] {
+                self.cluster.cores[node]!.peerWatch.isBusy(NodeID(peer), for: .milliseconds(50))
+            }
+        }
+    }
+
+    @Test func aBusyLinkDoesNotKeepALeaderThatLosesLargePackets() {
+        self.loseLargePackets(of: self.leader)
+        self.cluster.submit(self.follower, set: "k", String(repeating: "x", count: 1000), client: 1)
+        self.runWithBusyLink(for: .milliseconds(250))
+        self.cluster.resetStalledConnections()
+        self.runWithBusyLink(for: .seconds(1))
+        #expect(self.cluster.replies[1] == ["+OK\r\n"])
+    }
+
+    @Test func aNodeThatLosesLargePacketsCannotLeadAgainUntilTheyArrive() {
+        func leadsAgain() -> Bool {
+            (0..<12).contains { _ in
+                for core in self.cluster.cores.values { _ = core.table.transfer(.default, to: NodeID(self.leader)) }
+                self.cluster.resetStalledConnections()
+                return self.cluster.run(.milliseconds(500)) { self.cluster.leaders() == [self.leader] }
+            }
+        }
+        self.loseLargePackets(of: self.leader)
+        self.cluster.submit(self.follower, set: "k", String(repeating: "x", count: 1000), client: 1)
+        #expect(self.cluster.run(.seconds(2)) { self.cluster.replies[1] == ["+OK\r\n"] })
+        self.cluster.run(.milliseconds(500))
+        #expect(!leadsAgain())
+        self.cluster.delay = { _, _, _ in 0 }
+        #expect(leadsAgain())
+    }
+
+    /// How often a leader changes in 20 s in which the follower's large packets are lost.
+    private func movesAroundFollower(pads: Bool, eachTime step: () -> Void = {}) -> Term {
+        self.loseLargePackets(of: self.follower, pads: pads)
         let before = self.terms
         for _ in 0..<80 {
             self.write(for: .milliseconds(250), bytes: 1000)
@@ -89,13 +131,13 @@ import Testing
         return self.terms - before
     }
 
-    @Test func leadershipSettlesWhileAFollowerLosesLargePackets() {
-        #expect(self.movesAroundFollower() <= 2, "each group moves once at most")
+    @Test(arguments: [true, false]) func leadershipSettlesWhileAFollowerLosesLargePackets(pads: Bool) {
+        #expect(self.movesAroundFollower(pads: pads) <= 2, "each group moves once at most")
         #expect(self.cluster.leaders().count == 1)
     }
 
     @Test func leadershipAlternatesIfStallsAreForgotten() {
-        let moves = self.movesAroundFollower {
+        let moves = self.movesAroundFollower(pads: false) {
             for core in self.cluster.cores.values {
                 for at in core.roster.peers.indices { core.roster.peers[at].stalledAt = nil }
             }

@@ -16,7 +16,7 @@ struct ReportRelay {
     }
 
     mutating func receive(_ json: [UInt8], for ticket: UInt64, from node: NodeID) {
-        self.latest[node] = (ticket, json)
+        if ticket > 0 { self.latest[node] = (ticket, json) }
     }
 
     /// An answer to a later request is at least as new.

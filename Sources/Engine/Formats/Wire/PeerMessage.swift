@@ -49,6 +49,7 @@ public enum PeerMessage: Sendable, Equatable {
     case nodes([UInt8], system: Membership, index: LogIndex)
     /// Asks for what the receiver tells operators of itself, and answers with that JSON. The core has no part in it.
     case reportWanted(ticket: UInt64)
+    /// Ticket 0 is never asked for, and marks padding.
     case report(ticket: UInt64, json: [UInt8])
 
     /// An append that tells what is committed, or asks who still follows.

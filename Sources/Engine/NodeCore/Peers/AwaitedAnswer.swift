@@ -6,19 +6,6 @@ import Replication
 /// when these are on disk, and a slow disk is no reason to hold anyone for lost: so what has waited for a while is followed
 /// by a question on the same connection, which the core answers at once.
 struct AwaitedAnswer {
-    /// Keeps traffic in one direction from hiding a fault in the other, while `isSentAgain`:
-    ///
-    /// 1. Large packets from leader A are lost. On each new connection, B forwards a large write to it again.
-    /// 2. B's reply to A's first append waits behind that, so A's question leaves before its entries do, and is answered.
-    /// 3. If that answer counted, or if the busy link always excused the wait, neither would ever doubt the other.
-    private struct Retry {
-        var hasConnected = false
-        /// An earlier new connection has ended without an answer too.
-        var isRepeated = false
-        var wasBusy = false
-        var hasFirstAnswer = false
-    }
-
     /// When the oldest thing left that has no answer yet; or when the connection ended.
     private(set) var since: Instant?
     private var question: (number: UInt64, at: Instant)?
@@ -33,7 +20,11 @@ struct AwaitedAnswer {
     /// 2. B answers A's first small message on it. The append goes out again, and is lost again.
     /// 3. If the answer counted, A would lead for ever, and nothing would ever be written.
     private var isSentAgain = false
-    private var retry = Retry()
+    /// Nothing has arrived on a connection that replaced a broken one. What this node sends on it then excuses no wait:
+    ///
+    /// 1. Large packets from leader A are lost. On each new connection, B forwards a large write to it again.
+    /// 2. The link is always busy, so B would never doubt A.
+    private var isOneWay = false
     private var connectedAt = Instant(nanoseconds: 0)
     /// The slowest answer of late.
     private var slowest: (time: Nanoseconds, at: Instant) = (0, Instant(nanoseconds: 0))
@@ -98,12 +89,7 @@ struct AwaitedAnswer {
             if timed.number == number { self.roundTrip.add(now - timed.at) }
             self.timed = nil
         }
-        guard self.question?.number == number else { return }
-        guard self.retry.wasBusy, !self.retry.hasFirstAnswer else { return self.end(now: now) }
-        self.retry.hasFirstAnswer = true
-        self.question = nil
-        // Only now does the sending begin, as if the connection were new.
-        self.connectedAt = now
+        if self.question?.number == number { self.end(now: now) }
     }
 
     private mutating func end(now: Instant) {
@@ -116,7 +102,6 @@ struct AwaitedAnswer {
         self.since = nil
         self.question = nil
         self.isSentAgain = false
-        self.retry = Retry()
         self.isUrgent = false
     }
 
@@ -125,10 +110,12 @@ struct AwaitedAnswer {
         self.connectedAt = now
         self.question = nil
         self.timed = nil
-        self.retry =
-            isSame && self.isSentAgain ? Retry(hasConnected: true, isRepeated: self.retry.hasConnected) : Retry()
+        self.isOneWay = isSame
         if !isSame, self.since != nil { self.since = now }
     }
+
+    /// Any message has arrived.
+    mutating func received() { self.isOneWay = false }
 
     mutating func disconnected(now: Instant) {
         self.question = nil
@@ -143,8 +130,7 @@ struct AwaitedAnswer {
 
     /// Much has moved on the connection during that time, which ends now. What moved before the wait began delays nothing.
     mutating func wasBusy(for time: Nanoseconds, now: Instant) {
-        self.retry.wasBusy = self.retry.hasConnected
-        guard !self.retry.isRepeated else { return }
+        guard !self.isOneWay else { return }
         if self.waited(now: now) >= min(time, Self.patience.lowerBound / 2) { self.takeOff(time, now: now) }
     }
 

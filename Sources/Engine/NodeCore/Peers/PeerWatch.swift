@@ -65,7 +65,17 @@ package final class PeerWatch: CorePart {
         self.roster.peers[at].isRefused = false
         self.roster.peers[at].refusedUsAt = nil
         self.roster.peers[at].lastGood = self.now
+        if isSame, version >= Feature.relayedReports.version { self.sendPadding(to: member.node) }
         return isSame
+    }
+
+    /// Begins a connection that replaces a broken one with a full packet, even of jumbo frames. A link that loses those then
+    /// carries nothing. Otherwise:
+    ///
+    /// 1. Large packets from A are lost, and it gives up leading.
+    /// 2. On new connections its small messages arrive, so it wins the next election, and still commits nothing.
+    private func sendPadding(to node: NodeID) {
+        self.effects.messages.insert((node, .report(ticket: 0, json: [UInt8](repeating: 32, count: 9000))), at: 0)
     }
 
     /// Exchanges suspicions with a peer that has connected.
@@ -338,6 +348,7 @@ extension PeerWatch {
 
     /// A message came: does it answer something?
     func noteAnswer(_ message: PeerMessage, from at: Int) {
+        self.roster.peers[at].awaited.received()
         switch message {
         case .replica(let message):
             switch message.body {
