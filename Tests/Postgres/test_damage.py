@@ -72,6 +72,21 @@ def open_many_savepoints(space, roles):
     return connection
 
 
+@long
+def test_copies_that_take_no_connections_serve_after_a_power_cut_within_a_long_record(cluster, shop):
+    roles = shop.roles()
+    with contextlib.closing(open_many_savepoints(shop, roles)), shop.without_wal(*roles):
+        (end,) = shop.run_directly(roles[0], "select pg_logical_emit_message(true, '', repeat('x', 100000000))")
+        (segment,) = shop.run_directly(roles[0], f"select pg_walfile_name('{end}'::pg_lsn - 5000000)")
+        cut_power(cluster, shop)
+    # The standbys have as much of it as the primary.
+    lose_wal(shop.path(roles[0]), segment, 8192)
+    for node in roles[1:]:
+        subprocess.run(["cp", "-a", shop.path(roles[0]) / "data/pg_wal", shop.path(node) / "data"], check=True)
+    cluster.start(*NODES)
+    assert shop.run("table t") == [0]
+
+
 def test_a_primary_that_lost_its_tail_does_not_overwrite_slower_standbys(cluster, shop):
     a, b, c = shop.roles()
     end = wal_end(shop)

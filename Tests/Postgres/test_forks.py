@@ -49,7 +49,8 @@ def tear_record(cluster, shop, segments, surplus):
     return names[-1]
 
 
-@pytest.mark.parametrize(("segments", "surplus"), [(1, 0), (2, 0), (1, 8192)])
+# PostgreSQL takes longer to read the last one than it pauses between attempts, so by itself it never waits.
+@pytest.mark.parametrize(("segments", "surplus"), [(1, 0), (2, 0), (1, 8192), (24, 8192)])
 def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, shop, segments, surplus):
     a, b, c = shop.roles()
     shop.run("insert into t values (1)")

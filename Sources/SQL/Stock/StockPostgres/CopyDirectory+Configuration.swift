@@ -15,7 +15,7 @@ extension CopyDirectory {
         "data_directory": "\(ChildProcess.home)/data", "hba_file": "\(ChildProcess.home)/pg_hba.conf",
         "listen_addresses": "", "unix_socket_directories": "\(ChildProcess.home)/run", "port": "\(Self.serverPort)",
         "restart_after_crash": "off", "superuser_reserved_connections": "10", "max_wal_senders": "32",
-        "max_logical_replication_workers": "0", "wal_retrieve_retry_interval": "25ms",
+        "max_logical_replication_workers": "0",
         "wal_receiver_status_interval": "1s", "wal_receiver_timeout": "15s", "wal_sender_timeout": "15s",
         // The primary keeps the WAL of a standby for as long as that is connected.
         "wal_receiver_create_temp_slot": "on", "max_replication_slots": "32",

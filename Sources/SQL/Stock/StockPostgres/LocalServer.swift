@@ -82,12 +82,13 @@ final class LocalServer {
     private func look(at running: ServerRun) throws {
         let wasConnected = running.sql != nil
         let wasReplaying = running.state == .replaying
+        let hadLongPauses = running.needsLongPauses
         let finding = try running.look { try self.controlFile(whileRunning: true) { !self.space.isEnded } }
         if finding == .needsNewStart {
             self.failedStarts += 1
             return self.kill()
         }
-        if finding == .stalled { try self.reload(running) }
+        if finding == .stalled || running.needsLongPauses != hadLongPauses { try self.reload(running) }
         if running.isHurried, self.space.record.phase != .gathering {
             running.isHurried = false
             try self.reload(running)
@@ -229,6 +230,7 @@ final class LocalServer {
         var settings = self.specification.serverSettings(
             database: self.space.name, limits: self.limits, follower: follower)
         if self.running?.isHurried == true { settings["wal_init_zero"] = "off" }
+        settings["wal_retrieve_retry_interval"] = self.running?.needsLongPauses == true ? "10s" : "25ms"
         if !self.space.node.runsJobs {
             // pg_cron finds no jobs there. Before version 1.6 it has no switch, and it takes a limit of 0 jobs for 1.
             settings["cron.database_name"] = "template1"

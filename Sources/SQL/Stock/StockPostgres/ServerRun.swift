@@ -26,6 +26,8 @@ final class ServerRun {
         var activitySeenAt = Instant(nanoseconds: 0)
         /// At which position it has found no more WAL.
         var starvation = Stagnation<LSN>()
+        var replay = Stagnation<LSN>()
+        var isReplayStill = false
     }
 
     private static let probe = """
@@ -58,6 +60,12 @@ final class ServerRun {
     var needsRestart = false
     /// A failover waits for this standby's first segment of the new timeline, so that is not filled with zeros first.
     var isHurried = false
+    /// Whether to lengthen the pause between its attempts to find more WAL. Only a pause shows that its replay has ended:
+    ///
+    /// 1. Its WAL ends within a long record, which it reads again at each attempt.
+    /// 2. That takes longer than the usual pause, so it makes none.
+    /// 3. It would count as replaying for ever, and could neither follow nor be promoted.
+    var needsLongPauses: Bool { self.watch.isReplayStill }
 
     private let number: Int
     private let space: PostgresSpace
@@ -208,6 +216,7 @@ final class ServerRun {
         switch self.state {
         case .replaying:
             try self.expectActivity()
+            self.watchReplay()
             if let replication, let isStarved { return isStarved ? try self.settle(asking: replication) : .nothing }
             return try self.settleWithoutSQL(controlFile)
         case .following(let term): return try self.watchStream(term)
@@ -245,6 +254,13 @@ final class ServerRun {
         }
     }
 
+    /// Without SQL its position is unknown. Until it has logged something, a reload would end it.
+    private func watchReplay() {
+        let patience: Nanoseconds = self.sql == nil ? .seconds(3) : .milliseconds(250)
+        self.watch.isReplayStill =
+            self.watch.replay.note(self.position, now: .now) >= patience && self.directory.logBytes != self.logOffset
+    }
+
     private func watchStream(_ term: Int) throws -> Finding {
         guard var progress = self.uplink?.progress else { return .nothing }
         progress.replayed = max(progress.replayed, self.position)
@@ -278,7 +294,11 @@ final class ServerRun {
         guard received > end.lsn else { return self.settle(at: end) }
         var reader = try self.directory.reader(at: end.lsn, limit: received)
         let stop = reader.readRecord()
-        if stop == nil, self.watch.starvation.note(end.lsn, now: .now) < .seconds(3) { return .nothing }
+        if stop == nil, self.watch.starvation.note(end.lsn, now: .now) < .seconds(3) {
+            // A long pause must not outlast this wait.
+            if self.needsLongPauses { self.process.signal(SIGHUP) }
+            return .nothing
+        }
         // Only an incomplete record excuses WAL that it has acknowledged, and does not replay.
         if stop != .incomplete { self.isContinuous = false }
         return self.settle(at: end)
