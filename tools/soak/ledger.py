@@ -60,7 +60,11 @@ class Episode:
 
     def suspects(self, incident: Any) -> list[Strike]:
         """The faults that explain it best."""
-        begun = [each for each in self.strikes if each.began <= self.detected(incident) + BACKDATING_SECONDS]
+        reach = BACKDATING_SECONDS
+        if incident["cause"] == "partition" and len(self.strikes) > 1:
+            # A second fault that costs the majority turns the first one's incident into a partition of both nodes.
+            reach = max(reach, (incident["repair_ms"] or 0) / 1000)
+        begun = [each for each in self.strikes if each.began <= self.detected(incident) + reach]
         named = [each for each in begun if set(each.nodes) & set(nodes_of(incident))]
         return [each for each in named if incident["cause"] in each.causes] or named or begun[-1:]
 
