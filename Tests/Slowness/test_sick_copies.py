@@ -1,8 +1,10 @@
 """A slow, replaced or paused copy holds up no other."""
 
+import itertools
 import shutil
 import subprocess
 import time
+from contextlib import suppress
 
 import redis
 
@@ -19,6 +21,23 @@ SLOW_SYNC = """
 int fdatasync(int file) {
     if (access("is-slow", F_OK) == 0) sleep(2);
     return syscall(SYS_fdatasync, file);
+}
+"""
+
+# The journal unlinks the segments that it no longer needs, and then shrinks them.
+HUNG_TRUNCATE = """
+#define _GNU_SOURCE
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int ftruncate(int file, off_t size) {
+    struct stat status;
+    if (fstat(file, &status) == 0 && status.st_nlink == 0) {
+        mkdir("has-hung", 0700);
+        while (access("is-well", F_OK) != 0) usleep(10000);
+    }
+    return syscall(SYS_ftruncate, file, size);
 }
 """
 
@@ -55,6 +74,28 @@ def test_a_slow_primary_hands_over_and_returns_when_it_is_well(tmp_path):
         assert [(each["nodes"], each["state"] == "closed") for each in incidents()] == [([1], False)]
         (tmp_path / "is-slow").unlink()
         eventually("its return", lambda: role(cluster, 1) != "learner" and incidents()[0]["state"] == "closed")
+
+
+def test_a_primary_whose_disk_hangs_between_two_writes_is_replaced(tmp_path):
+    with SlowCluster(BINARY, tmp_path, PORT, HUNG_TRUNCATE) as cluster:
+        cluster.flags = ["--journal-segment-bytes", "4mb", "--checkpoint-seconds", "1"]
+        carts = carts_led_by_first(cluster, "in-sync")
+        filler = redis.Redis(HOST, cluster.port(2, "redis"), socket_timeout=60)
+        writes = itertools.cycle([160] + [1] * 60)
+
+        def has_hung():
+            """The quiet after a burst leaves segments over."""
+            with suppress(redis.ResponseError):
+                for _ in range(next(writes)):
+                    filler.set("filler", bytes(256 << 10))
+            return (tmp_path / "has-hung").exists()
+
+        eventually("the journal to shrink", has_hung)
+        eventually("the incident", lambda: "stuck disk" in cluster.say("incidents"))
+        eventually("a new primary", lambda: "primary" in (role(cluster, 2), role(cluster, 3)))
+        assert carts.incr("visits") == 1
+        (tmp_path / "is-well").touch()
+        eventually("its return", lambda: cluster.ask("status")["health"] == "healthy")
 
 
 def test_a_retired_disk_holds_up_no_change_of_strategy_and_its_loss_stays_unknown(tmp_path):

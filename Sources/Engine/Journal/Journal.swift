@@ -47,7 +47,7 @@ public final class Journal: Sendable {
         case failed(JoinableThread)
     }
 
-    /// When the oldest write that is not yet durable began (CLOCK_BOOTTIME nanoseconds); 0 where there is none.
+    /// When the thread began its current write, or other work on the disk (CLOCK_BOOTTIME nanoseconds); 0 while it is idle.
     public let oldestUnfinishedSync = Atomic<UInt64>(0)
 
     /// Reads the journal in `directory`, writes again what no later batch proves durable, and starts the thread.
@@ -192,7 +192,11 @@ public final class Journal: Sendable {
                     submission.records, ticket: submission.ticket, beginsSegment: submission.beginsSegment)
             }
             self.write(&pipeline, disk, completion)
+            // A disk can hang in this call too, and then the next write never begins.
+            self.oldestUnfinishedSync.store(bootTime(), ordering: .relaxed)
             shrinksIn = disk.giveRoomBack(isUrgent: pipeline.isFailing)
+            // A call that came back with an error has come back: the fault is told by `failed`, not by its age.
+            self.oldestUnfinishedSync.store(0, ordering: .relaxed)
             if isClosing, pipeline.isIdle || pipeline.isFailing { return self.joinAhead() }
             if !pipeline.isFailing { self.makeAhead(&pipeline, disk) }
         }
@@ -232,8 +236,6 @@ public final class Journal: Sendable {
             // Only now: the batch's writers do not wait for it.
             if isWritten { disk.retire(pipeline.takeSurplus()) }
         }
-        // A call that came back with an error has come back: the fault is told by `failed`, not by its age.
-        self.oldestUnfinishedSync.store(0, ordering: .relaxed)
     }
 
     private static func perform(
