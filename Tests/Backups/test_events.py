@@ -4,6 +4,7 @@ import os
 import random
 import subprocess
 import tempfile
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -206,6 +207,8 @@ def test_lifecycle_rules_are_an_event_and_do_not_run_in_the_past(tmp_path, key):
         s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [later]})
         kintsugi("backup", "schedule", *target, "--continuous")
         archived(kintsugi, "photos")
+        # Any sooner, the deletion might have begun before the archive, and would be called a guess.
+        time.sleep(2.1)
         s3.put_bucket_lifecycle_configuration(Bucket="photos", LifecycleConfiguration={"Rules": [rule]})
         eventually("the expiry", lambda: not photos.keys(s3))
         archived(kintsugi, "photos", "default")
