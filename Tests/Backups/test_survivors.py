@@ -11,6 +11,7 @@ import psycopg
 import pytest
 import redis
 
+from harness import golden
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.spaces import Cache
 from harness.testing import BINARY, PORT, Command, one_node, run, three_nodes
@@ -210,7 +211,8 @@ def test_a_partial_export_and_a_recovered_shard_admit_their_loss(tmp_path):
         subprocess.run(["redis-check-rdb", file], check=True)
         assert shard["name"] in command("space", "import", "default", file)["missing_shards"]
 
-        command("space", "recover", shard["name"], "--from", survivor, "--accept-loss", "--stopped")
+        receipt = command("space", "recover", shard["name"], "--from", survivor, "--accept-loss", "--stopped")
+        golden.expect("space recover", receipt)
         eventually("both incidents", lambda: failovers(command, shard["name"]) == [None, None])
         assert all("writes lost: unknown" in line for line in ledger(survivor) if shard["name"] in line)
 

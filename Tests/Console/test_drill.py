@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from harness import golden
 from harness.browser import check_layout
 from harness.nodes import eventually
 from harness.testing import BINARY, PORT
@@ -37,6 +38,7 @@ def test_a_short_drill_passes_and_draws_its_report(home, page):
     driver = drill(home, "smoke", "--seconds", "1", "--seed", "1", "--json", "--report", "report.html")
     result = json.loads(driver.communicate()[0])
     assert (driver.returncode, result.get("failures")) == (0, []), result
+    golden.expect("drill run", result)
     assert len(result["spaces"]) == 8
     assert result["faults"][0]["incident"]["node"] in result["faults"][0]["targets"]
     eventually("the drill's nodes to end", lambda: not leftovers(home))

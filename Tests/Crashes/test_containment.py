@@ -8,6 +8,7 @@ import subprocess
 import pytest
 from supervision import FAILURES, Supervised, send
 
+from harness import golden
 from harness.nodes import NODES
 from harness.spaces import Cache, open_all
 from harness.testing import BINARY, PORT
@@ -112,7 +113,7 @@ def test_an_operator_skips_it_and_a_replica_that_had_run_it_rebuilds(cluster):
     space = halt_after_the_reply(cluster, (1, 2))
     with pytest.raises(subprocess.CalledProcessError):
         cluster.ask("space", "skip", "shop")
-    assert cluster.ask("space", "skip", "shop", "--accept-loss")["nodes"] == [1, 2]
+    assert golden.expect("space skip", cluster.ask("space", "skip", "shop", "--accept-loss"))["nodes"] == [1, 2]
     os.kill(cluster.pid(3), signal.SIGCONT)
     assert cluster.until("an answer of node 3", lambda: [space.call(3, "GET", COMMAND)]) == [None]
     cluster.serves(space, 4)

@@ -9,6 +9,7 @@ import psycopg
 import pytest
 from psycopg import errors
 
+from harness import golden
 from harness.nodes import HOST, NODES, eventually
 from harness.testing import PASSWORD
 
@@ -104,7 +105,7 @@ def test_a_copy_is_rebuilt_on_request(cluster, shop, role):
     node = shop.roles()[role]
     shop.run("insert into t values (7)")
     (shop.path(node) / "data/stray").touch()
-    cluster.ask("space", "rebuild", "shop", "--node", str(node))
+    golden.expect("space rebuild", cluster.ask("space", "rebuild", "shop", "--node", str(node)))
     assert not (shop.path(node) / "data/stray").exists()
     assert shop.roles()[0] != node
     eventually("the row", lambda: shop.run_directly(node, "table t") == [7])

@@ -16,6 +16,7 @@ import psycopg
 import pytest
 from psycopg import errors
 
+from harness import golden
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.postgres import Space
 from harness.sickness import Disk
@@ -77,7 +78,7 @@ def outcome(process):
 def upgrade(shop):
     result = outcome(begin(shop))
     assert result.get("stage") == "done", str(result)
-    return result
+    return golden.expect("space upgrade", result)
 
 
 def expect_version(shop, version):
