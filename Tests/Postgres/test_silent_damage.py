@@ -1,5 +1,7 @@
 """Damage and changes that PostgreSQL's own tools do not report."""
 
+import os
+import subprocess
 import time
 
 import pytest
@@ -39,6 +41,29 @@ def test_new_pages_and_the_owners_settings_are_no_damage(cluster, create):
         alter database other set local_preload_libraries = absent""")
     before = [node["damaged"] for node in cluster.ask("scrub")["nodes"]]
     assert [node["damaged"] for node in cluster.ask("scrub", "--now")["nodes"]] == before
+
+
+def test_a_scrub_sends_the_standbys_no_padding(cluster, shop):
+    (before,) = shop.run("select pg_current_wal_insert_lsn()::text")
+    cluster.ask("scrub", "--now")
+    assert shop.run(f"select pg_current_wal_insert_lsn() - '{before}'")[0] < 4 << 20
+
+
+def test_a_file_without_checksums_that_the_disk_cannot_read_is_found(cluster, shop):
+    if os.geteuid():
+        pytest.skip("needs root")
+    node = shop.roles()[1]
+    file = shop.path(node) / "data/pg_xact/unreadable"
+    file.touch()
+    # Reading the start of a process's memory gives EIO.
+    subprocess.run(["mount", "--bind", f"/proc/{os.getpid()}/mem", file], check=True)
+    with file.open("rb") as held:
+        try:
+            cluster.ask("scrub", "--now")
+        finally:
+            subprocess.run(["umount", "--lazy", os.readlink(f"/proc/self/fd/{held.fileno()}")], check=True)
+    eventually("the repair", lambda: not file.exists())
+    shop.roles()
 
 
 def test_a_page_from_the_future_is_not_cloned_and_is_repaired(cluster, shop):

@@ -8,12 +8,15 @@ import PostgresRelay
 import Replication
 
 /// Verifies the pages of one copy while its server runs, on a thread of its own.
+///
+/// A base backup would verify them too, but it pads two segments of WAL. Commits then wait until the standbys have those.
 struct PageScrubber {
     enum Verdict {
         case sound, damaged
     }
 
-    private static let kilobytesPerSecond = 128 << 10
+    /// At most 128 MiB a second.
+    private static let pace: (pages: Int, microseconds: UInt32) = (128, 7813)
 
     let space: PostgresSpace
     /// 0: only on demand.
@@ -39,16 +42,13 @@ struct PageScrubber {
     }
 
     private func verify() throws -> Verdict {
-        let session = try AdminSession(self.space.directory.connect(), isReplication: true)
-        let keepWaiting = { !self.space.isEnded }
-        // The files have all changes up to here, and no base backup begins earlier.
+        // The files have all changes up to here.
         let redo = try AdminSession(self.space.directory.connect()).run("SELECT redo_lsn FROM pg_control_checkpoint()")
         let horizon = redo.first.flatMap { LSN(postgres: $0) } ?? 0
         var blanks = BlankPages()
-        let corrupt = try self.space.directory.fileWithCorruptPage(in: "data", horizon: horizon, keepWaiting) {
-            blanks.note($1, in: $0)
-        }
-        if try corrupt != nil || blanks.areFilledAtPrimary(of: self.space, before: horizon) { return .damaged }
+        let isSuspect = try self.hasCorruptPage { blanks.note($1, in: $0) }
+        if try !isSuspect && blanks.areFilledAtPrimary(of: self.space, before: horizon) { return .damaged }
+        if self.space.directory.hasUnreadableFile(at: "data") { return .damaged }
         do {
             // A table that is being dropped or rewritten also loses its file, but is gone at the second look.
             if let file = try self.missingFile(), try file == self.missingFile() { return .damaged }
@@ -56,14 +56,23 @@ struct PageScrubber {
             if DatabaseProbe(space: self.space).showsDamage(error) { return .damaged }
             self.space.logger.warning("the scrub could not look for missing table files: \(error)")
         }
-        do {
-            let options = "TARGET 'blackhole', CHECKPOINT 'fast', WAIT false, MAX_RATE \(Self.kilobytesPerSecond)"
-            try session.run("BASE_BACKUP (\(options))", keepWaiting)
-            return .sound
-        } catch let failure as Failure where ["XX001", "58030"].contains(failure.code) { return .damaged }
+        guard isSuspect else { return .sound }
+        // For the second look: a page that a power cut has torn may so far have been replaced only in memory.
+        _ = try? AdminSession(self.space.directory.connect()).run("CHECKPOINT") { !self.space.isEnded }
+        return .damaged
     }
 
-    /// A base backup does not notice that a file is gone.
+    private func hasCorruptPage(onBlank: (_ file: String, _ index: Int) -> Void) throws -> Bool {
+        var pages = 0
+        func mayReadPage() -> Bool {
+            pages += 1
+            if pages.isMultiple(of: Self.pace.pages) { usleep(Self.pace.microseconds) }
+            return !self.space.isEnded
+        }
+        return try self.space.directory.fileWithCorruptPage(in: "data", horizon: 0, mayReadPage, onBlank: onBlank)
+            != nil
+    }
+
     private func missingFile() throws -> String? {
         let session = try AdminSession(self.space.directory.connect(), database: self.space.name)
         try session.run("SET search_path = pg_catalog")
@@ -76,6 +85,27 @@ struct PageScrubber {
 }
 
 extension CopyDirectory {
+    /// Whether the disk fails to read something there. Tables are only opened, and WAL and temporary files are left out.
+    fileprivate func hasUnreadableFile(at name: String, isTable: Bool = false) -> Bool {
+        let path = "\(self.path)/\(name)"
+        do throws(FileError) {
+            let descriptor = try Files.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+            defer { close(descriptor) }
+            let piece = 1 << 20
+            for offset in stride(from: 0, through: isTable ? 0 : Files.size(descriptor), by: piece) {
+                _ = try Files.read(descriptor, at: offset, count: isTable ? 1 : piece, path: path)
+            }
+            return false
+        } catch {
+            guard error.code == EISDIR else { return error.code == EIO }
+        }
+        return Files.list(path).contains { child in
+            let isTable = name.hasPrefix("data/base/") && child.utf8.contains { $0.isDigit }
+            return !["pg_wal", "pgsql_tmp"].contains(child)
+                && self.hasUnreadableFile(at: "\(name)/\(child)", isTable: isTable)
+        }
+    }
+
     /// See `DataPage.isCorrupt`.
     func fileWithCorruptPage(
         in data: String, horizon: LSN, _ keepWaiting: KeepWaiting,
