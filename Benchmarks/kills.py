@@ -14,6 +14,7 @@ import argparse
 import collections
 import json
 import os
+import shutil
 import signal
 import socket
 import statistics
@@ -167,7 +168,10 @@ def missing(port, number, keys):
     for at in range(0, len(keys), 500):
         part = keys[at:at + 500]
         # What is there is not looked for again.
-        lost.update(key for key, reply in zip(part, link.ask([b"DEL %s" % key for key in part])) if reply != b":1")
+        replies = link.ask([b"DEL %s" % key for key in part])
+        if errors := set(replies) - {b":0", b":1"}:
+            raise RuntimeError(f"port {port} answers {errors}")
+        lost.update(key for key, reply in zip(part, replies) if reply == b":0")
     return lost
 
 
@@ -179,8 +183,9 @@ class Quarantine:
 
     def look(self):
         for item in self.cluster.run("quarantine", "list")["items"]:
-            if item["id"] not in self.items:
-                self.items.add(item["id"])
+            # An item grows until every node whose clients had a part in it has been heard.
+            if (item["id"], item["writes"]) not in self.items:
+                self.items.add((item["id"], item["writes"]))
                 writes = self.cluster.run("quarantine", "show", item["id"])["writes"]
                 self.keys.update(write["command"][1].encode() for write in writes)
         return self.keys
@@ -253,15 +258,18 @@ def main():
     options = parser.parse_args()
     is_right = True
     for strategy in options.strategy or ["consensus", "in-sync", "primary-backup"]:
-        with tempfile.TemporaryDirectory(prefix="kintsugi-kills-") as directory:
-            cluster = Cluster(options.kintsugi, directory)
-            try:
-                outcome = trial(cluster, strategy, options.kills)
-            finally:
-                cluster.run("cluster", "stop")
+        directory = tempfile.mkdtemp(prefix="kintsugi-kills-")
+        print(f"a failure leaves the nodes' directories in {directory}", file=sys.stderr)
+        cluster = Cluster(options.kintsugi, directory)
+        try:
+            outcome = trial(cluster, strategy, options.kills)
+        finally:
+            cluster.run("cluster", "stop")
         print(json.dumps(outcome), flush=True)
         is_right &= outcome["lost and not kept"] == 0 and outcome["kept and there"] == 0 and outcome["most at once"] <= MAX_LAG
         is_right &= strategy == "primary-backup" or outcome["lost"] == 0
+        if is_right:
+            shutil.rmtree(directory)
     sys.exit(0 if is_right else 1)
 
 
