@@ -27,6 +27,15 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 """
 
 
+def test_a_blocking_pop_of_very_many_keys_does_not_hang_its_node(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT, ["--request-timeout", "60s"]) as cluster:
+        cluster.start(*NODES)
+        client = redis.Redis(HOST, cluster.port(1, "redis"), socket_timeout=60, retry=None)
+        keys = [f"jobs{number}" for number in range(100_000)]
+        client.rpush(keys[-1], "last")
+        assert client.blpop(keys) == (keys[-1].encode(), b"last")
+
+
 def test_a_node_whose_ticks_outlast_their_interval_still_reads_its_sockets(tmp_path):
     with SlowCluster(BINARY, tmp_path, PORT, SLOW_CLOCK) as cluster:
         cluster.start(*NODES)

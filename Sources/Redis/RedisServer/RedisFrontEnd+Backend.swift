@@ -47,10 +47,13 @@ extension RedisFrontEnd: RedisBackend {
     }
 
     func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID) {
-        for key in keys {
-            let group = self.maps[space].map { $0.shards[$0.position(of: HashSlot.of(key.key))].group } ?? space
+        let byGroup = Dictionary(grouping: keys) { key in
+            self.maps[space].map { $0.shards[$0.position(of: HashSlot.of(key.key))].group } ?? space
+        }
+        for (group, keys) in byGroup {
             guard let cache = self.cache(of: group) else { continue }
-            if isAwaited { cache.awaited.insert(key) } else { cache.awaited.remove(key) }
+            // All at once, because each change copies the set.
+            if isAwaited { cache.awaited.formUnion(keys) } else { cache.awaited.subtract(keys) }
         }
     }
 
