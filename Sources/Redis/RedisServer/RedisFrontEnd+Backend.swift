@@ -47,13 +47,9 @@ extension RedisFrontEnd: RedisBackend {
     }
 
     func setAwaited(_ keys: Set<DatabaseKey>, _ isAwaited: Bool, in space: GroupID) {
-        let byGroup = Dictionary(grouping: keys) { key in
-            self.maps[space].map { $0.shards[$0.position(of: HashSlot.of(key.key))].group } ?? space
-        }
-        for (group, keys) in byGroup {
-            guard let cache = self.cache(of: group) else { continue }
-            // All at once, because each change copies the set.
-            if isAwaited { cache.awaited.formUnion(keys) } else { cache.awaited.subtract(keys) }
+        for key in keys {
+            let group = self.maps[space].map { $0.shards[$0.position(of: HashSlot.of(key.key))].group } ?? space
+            self.cache(of: group)?.setAwaited(key, isAwaited)
         }
     }
 

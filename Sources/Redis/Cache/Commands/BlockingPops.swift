@@ -78,6 +78,11 @@ extension CacheMachine {
         try body(&reply)
     }
 
+    /// In place. Changing `awaited` from another module copies it, because it has an observer.
+    package func setAwaited(_ key: DatabaseKey, _ isAwaited: Bool) {
+        if isAwaited { self.awaited.insert(key) } else { self.awaited.remove(key) }
+    }
+
     private var isAnyAwaited: Bool { !self.awaited.isEmpty || !self.awaitedElsewhere.isEmpty }
     private func isAwaited(_ key: DatabaseKey) -> Bool {
         self.awaited.contains(key) || self.awaitedElsewhere[key] != nil
