@@ -109,6 +109,41 @@ import Testing
         }
     }
 
+    /// Large enough to be written at a pace. Returns a follower.
+    private func fill(_ cluster: CoreCluster) -> UInt32 {
+        let leader = cluster.leaders()[0]
+        for number in 0..<40 {
+            cluster.submit(leader, set: "key \(number)", String(repeating: "x", count: 100_000), client: 7)
+            cluster.run(.milliseconds(20))
+        }
+        return leader % 3 + 1
+    }
+
+    @Test func aRestartDoesNotGiveOneItsTimeAgain() {
+        let cluster = self.started(interval: .seconds(60))
+        let follower = self.fill(cluster)
+        #expect(cluster.run(.seconds(70)) { self.checkpoints(cluster, on: follower) == 1 })
+        // It takes 15 s.
+        for _ in 0..<4 {
+            cluster.stop(follower)
+            cluster.start(follower)
+            self.write(1, to: cluster)
+            cluster.run(.seconds(5))
+        }
+        let snapshot = cluster.disks[follower]!.groups[.default]?.snapshot
+        #expect(snapshot != nil)
+    }
+
+    /// The follower's journal is short, so that only time would move its checkpoint on.
+    @Test func oneThatTheNextOvertakesIsFinishedAtOnce() {
+        let cluster = self.started(interval: .seconds(600))
+        let follower = self.fill(cluster)
+        for node in cluster.cores.keys where node != follower { cluster.batchBytes[node] = 4 << 20 }
+        self.write(40, to: cluster)
+        #expect(self.checkpoints(cluster, on: cluster.leaders()[0]) == 2)
+        #expect(cluster.run(.seconds(1)) { cluster.disks[follower]!.groups[.default]?.snapshot != nil })
+    }
+
     /// Its disk takes the log in more batches than the leader's.
     @Test func aFollowerWhoseJournalIsLongAsks() {
         let cluster = self.started()

@@ -170,16 +170,20 @@ package final class CheckpointWriter: CorePart {
     /// all nodes at once: so it takes its time, a quarter of the interval or more, or half of the log until the next one is due,
     /// whichever comes first. Small states are written at once.
     private func checkpointAllowance(of group: Group, stateBytes: Int) -> Int {
+        // The next one has come, and was left out.
+        guard let mark = group.checkpoint.running, mark.index >= group.checkpoint.lastIndex else { return .max }
         // Nothing is served before it is done, here or elsewhere: where others differ this one's word decides. Or this node is no
         // copy that counts before it is done.
-        guard group.divergence == nil, !group.replica.isDetached,
-            !(group.checkpoint.running.map { group.digests.isDisputed(at: $0.index) } ?? false)
-        else { return .max }
+        guard group.divergence == nil, !group.replica.isDetached, !group.digests.isDisputed(at: mark.index) else {
+            return .max
+        }
         // Nothing is written before it is done.
         if group.paged != nil, self.memory.budget.states >= self.configuration.maxMemory { return .max }
         if self.memory.budget.wantsCheckpoint(of: group) { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
-        let byTime = Double(self.now - group.checkpoint.lastAt) / Double(time)
+        // A replayed one has had its time. Otherwise a node that restarts often would never finish one.
+        let logged = Double(group.appliedTime.nanoseconds) - Double(mark.time.nanoseconds)
+        let byTime = max(Double(self.now - group.checkpoint.lastAt), logged) / Double(time)
         let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))
         let byJournal = Double(self.journalSince(group)) / Double(max(1, self.journalDistance(of: group) / 2))
         let share = max(byTime, byLog, byJournal)
