@@ -87,6 +87,9 @@ final class Group: Entrance {
     var divergence: Divergence? {
         didSet { self.replica.isReluctant = self.isRebuildingState }
     }
+    var replay = ReplayWatch() {
+        didSet { self.replica.isReluctant = self.isRebuildingState }
+    }
     /// Nil if crashes are not contained.
     var crashGuard: ReplicaGuard?
     var halt: Halt? {

@@ -35,9 +35,15 @@ struct TransferBackoff {
 }
 
 extension Group {
-    /// Its state is lost, was discarded because it diverged, or has halted.
+    /// Its state is lost, was discarded because it diverged, has halted, or takes long to replay.
     var isRebuildingState: Bool {
         self.healing?.lacksState == true || self.divergence?.isStateDiscarded == true || self.halt != nil
+            || self.replay.isLong
+    }
+
+    fileprivate func followReplay(now: Instant) {
+        let isBusy = self.incoming?.machine != nil || self.appliedIndex < self.replica.applicableIndex
+        self.replay.follow(isBusy: isBusy, isCurrent: self.isCurrent, now: now)
     }
 }
 
@@ -55,6 +61,7 @@ package final class LeaderEligibility: CorePart {
 
     /// Transfers leadership if this replica is impeded and a voter is ready for it.
     func superviseEligibility(of group: Group) {
+        group.followReplay(now: self.now)
         guard let impediment = self.impediment(of: group) else { return group.backoff.unimpeded(at: self.now) }
         guard group.isLeader, !group.replica.isTransferring, impediment.isUrgent || group.backoff.allows(at: self.now),
             group.replica.transfer(to: nil, now: self.now, into: &group.effects)

@@ -10,6 +10,7 @@ package final class StateLoader: CorePart {
     /// Makes room for what is read; `load` reads it.
     func beginRestore(of group: Group) {
         self.loads += 1
+        group.replay.begin()
         group.incoming?.loadNumber = self.loads
         group.incoming?.machine = self.table.emptyMachine(group.kind, group.id)
         group.incoming?.sessions = nil
@@ -47,6 +48,7 @@ package final class StateLoader: CorePart {
         if group.id == .system { self.table.willReplaceCatalog() }
         group.machine = machine
         group.halt = nil
+        group.replay.begin()
         group.crashGuard?.stateReplaced()
         group.host?.backlog = Backlog(after: index)
         guard group.hasClients else { return }

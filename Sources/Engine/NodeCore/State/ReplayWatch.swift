@@ -1,0 +1,30 @@
+import Replication
+
+/// Follows a state from when it is read back until it has caught up with the log. Its log is complete long before that, so
+/// the replica can win an election:
+///
+/// 1. B restarts, and needs a minute for its snapshot and its log. It acknowledges new entries at once.
+/// 2. The leader A dies, and B is elected. No write is answered for that minute, although C could serve.
+///
+/// A long command delays all replicas alike, so a state that has caught up once is not judged again.
+struct ReplayWatch {
+    /// A shorter replay is not worth a transfer.
+    private static let patience = Nanoseconds.seconds(1)
+
+    private var hasCaughtUp = false
+    private var busySince: Instant?
+    /// Another replica should lead, if one is ready.
+    private(set) var isLong = false
+
+    mutating func begin() { self.hasCaughtUp = false }
+
+    /// - Parameters:
+    ///   - isBusy: a snapshot is being read, or committed entries wait to be applied.
+    ///   - isCurrent: the replica knows how far the log is committed.
+    mutating func follow(isBusy: Bool, isCurrent: Bool, now: Instant) {
+        guard !self.hasCaughtUp else { return }
+        self.busySince = isBusy ? self.busySince ?? now : nil
+        self.isLong = self.busySince.map { now - $0 >= Self.patience } ?? false
+        self.hasCaughtUp = !isBusy && isCurrent
+    }
+}
