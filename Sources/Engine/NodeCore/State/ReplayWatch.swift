@@ -4,7 +4,7 @@ import Replication
 /// the replica can win an election:
 ///
 /// 1. B restarts, and needs a minute for its snapshot and its log. It acknowledges new entries at once.
-/// 2. The leader A dies, and B is elected. No write is answered for that minute, although C could serve.
+/// 2. The leader A dies, and B is elected. A cache that evicts takes no write for that minute, although C could serve.
 ///
 /// A long command delays all replicas alike, so a state that has caught up once is not judged again.
 struct ReplayWatch {
