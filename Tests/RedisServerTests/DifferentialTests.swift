@@ -180,6 +180,8 @@ private struct Comparison {
     private static let chunk = 80
     private static let connections = 4
     private static let requests = 50_000
+    /// Both servers refuse a longer inline request, unless its end comes in the read that passes the limit.
+    private static let longestLine = 64 << 10
     /// The first of two. `make differential` goes through twenty.
     static let seed = getenv("DIFFERENTIAL_SEED").flatMap { UInt64(String(cString: $0)) } ?? 1
 
@@ -223,6 +225,9 @@ private struct Comparison {
         for at in requests.indices where Self.isOfLaterRedis(requests[at].words) {
             requests[at].words.removeSubrange(1...)
         }
+        for at in requests.indices where requests[at].isInline {
+            requests[at].isInline = Self.line(requests[at].words).count <= Self.longestLine
+        }
         var bytes: [UInt8] = []
         for request in requests { bytes += request.isInline ? Self.line(request.words) : encode(request.words) }
         let answered = requests.filter {
@@ -231,10 +236,10 @@ private struct Comparison {
         let expected = try pair.reference.replies(to: bytes, count: answered.count)
         let given = try pair.ours.replies(to: bytes, count: answered.count)
         guard expected.count == answered.count, given.count == answered.count else {
+            let last = Self.text((expected.count < given.count ? expected : given).last ?? [])
             throw SocketError(
-                description:
-                    "seed \(seed), after \(sent): \(answered.count) requests, \(expected.count) and \(given.count) replies"
-            )
+                description: "seed \(seed), after \(sent): \(answered.count) requests, \(expected.count) and "
+                    + "\(given.count) replies; the connection ended after \(last)")
         }
         for (request, (expected, given)) in zip(answered, zip(expected, given)) {
             if !Comparison.areEqual(request.words, expected, given, queued: pair.queued) {
