@@ -12,6 +12,7 @@ AWAY = Strike(10, 40, "restart", [1], ["stopped"], ends_process=True)
 CUT = Strike(20, 30, "cut-off", [2], ["isolated"])
 DRAIN = Strike(10, 40, "drain", [1], [])
 SCRUB = Strike(10, 40, "scrub", [1], [])
+SLOW = Strike(10, 40, "slow-disk", [1], ["slow disk"], may_be_harmless=True)
 REFUSAL = Write(21, 21.01, False, 2)
 WAIT = Write(21, 23, True, 2)
 
@@ -58,6 +59,10 @@ CONGESTED = incident("no answer", second=12, kind="network", repair_ms=3500)
         (Episode([SCRUB], [WAIT], [], queueing_seconds=1), []),
         (Episode([SCRUB], [REFUSAL], [], queueing_seconds=1), ["scrub"]),
         (Episode([CUT], [WAIT], [], queueing_seconds=1), ["cut-off"]),
+        (Episode([SLOW], [WAIT], []), ["slow-disk"]),
+        (Episode([SLOW], [WAIT], [], queueing_seconds=1), []),
+        (Episode([SLOW], [REFUSAL], [], queueing_seconds=1), ["slow-disk"]),
+        (Episode([SLOW], [Write(11, 17, True, 1)], [CONGESTED], queueing_seconds=1, narrowed=2), ["slow-disk"]),
     ],
 )
 def test_a_fault_that_clients_felt_needs_an_incident(episode, missing):

@@ -64,6 +64,8 @@ class Fault:
     ends_process: bool = False
     # It lasts until the cluster must have noticed an outage.
     is_long: bool = False
+    # It need not delay anybody: the server may be a standby, or the disk only a little slow.
+    may_be_harmless: bool = False
     # The node loses synced bytes.
     destroys: bool = False
     # A backup of all spaces has to succeed before the cluster is healthy again.
@@ -236,14 +238,19 @@ FAULTS = {
         lambda scene: scene.disk.slow(magnitude(scene.random, 0.03, 3)),
         ("slow disk", "stuck disk"),
         is_long=True,
+        may_be_harmless=True,
         pause=12,
     ),
     "power-cut": Fault(downtime(cut_power), KILLED, ends_process=True),
     "lost-last-bytes": Fault(readmission(lose_last_bytes), ("disk lost",), ends_process=True, destroys=True),
     "hung-postmaster": Fault(
-        lambda scene: stopped(postgres_server(scene)), ("postgres failed",), is_long=True, pause=15
+        lambda scene: stopped(postgres_server(scene)),
+        ("postgres failed",),
+        is_long=True,
+        may_be_harmless=True,
+        pause=15,
     ),
-    "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True, pause=15),
+    "hung-backends": Fault(hang_postgres_workers, ("postgres failed",), is_long=True, may_be_harmless=True, pause=15),
     "hung-backup": Fault(hang_backup_target, backs_up=True, is_long=True),
 }
 MAINTENANCE = ("restart", "drain")

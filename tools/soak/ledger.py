@@ -31,6 +31,7 @@ class Strike(Span):
     # Any of them is right. Empty if it needs no incident.
     causes: Collection[str]
     ends_process: bool = False
+    may_be_harmless: bool = False
 
 
 @dataclass(frozen=True)
@@ -70,9 +71,10 @@ class Episode:
 
     def victims(self, strike: Strike) -> list[Write]:
         felt = [write for write in self.writes if self._has_suffered(write) and self._culprit(write) == strike]
-        if strike.causes:
+        if strike.causes and not strike.may_be_harmless:
             return felt
-        felt = [write for write in felt if not any(map(write.overlaps, self._congestions()))]
+        if not strike.causes:
+            felt = [write for write in felt if not any(map(write.overlaps, self._congestions()))]
         if strike.name == "drain":
             return [write for write in felt if write.seconds >= HANDOVER_SECONDS]
         # D leaves out waits for chunks, and no node sees a request that is still queued on its link.
@@ -128,9 +130,11 @@ def missing_faults(episode: Episode) -> Iterator[Finding]:
         )
         if not is_recorded and (victims := episode.victims(strike)):
             failed = sum(not write.is_acknowledged for write in victims)
+            longest = max(victims, key=lambda write: write.seconds)
             yield Finding(
                 f"the ledger lacks {strike.name} at {list(strike.nodes)}, although {failed} writes failed "
-                f"and the longest took {max(write.seconds for write in victims):.1f} s"
+                f"and the longest took {longest.seconds:.1f} s, at node {longest.node} "
+                f"from {longest.began - strike.began:+.1f} s"
             )
 
 

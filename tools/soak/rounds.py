@@ -238,7 +238,9 @@ class Rounds:
             for writer in self._writers:
                 writer.hurry()
             yield
-        self._strikes.append(Strike(began, time.monotonic(), name, scene.nodes, fault.causes, fault.ends_process))
+        self._strikes.append(
+            Strike(began, time.monotonic(), name, scene.nodes, fault.causes, fault.ends_process, fault.may_be_harmless)
+        )
 
     def _lengths(self, scene: Scene) -> Sequence[float]:
         """Empty unless an option has set them."""
