@@ -171,6 +171,9 @@ def test_time_at_the_faulty_node_or_between_writes_is_no_pause():
     assert not pauses(Write(0, 1, False, 2), Write(1, 9, False, 3), Write(9, 9.1, True, 1))
 
 
+HIDDEN = "Node 2 is catching up: 1.1 MiB sent, 8.9 MiB of 5 spaces to go."
+
+
 @pytest.mark.parametrize(
     ("sizes", "is_steady"),
     [
@@ -179,9 +182,15 @@ def test_time_at_the_faulty_node_or_between_writes_is_no_pause():
         (["1.0 MiB", "3.0 MiB", "2.0 MiB", "4.0 MiB", "5.0 MiB"], False),
         (["1.0 MiB", "2.0 MiB", "3.0 MiB", "3.0 MiB", "3.0 MiB"], False),
         (["1.0 MiB", "2.0 MiB", None, "4.0 MiB", "5.0 MiB"], False),
+        ([HIDDEN, HIDDEN, "3.0 MiB", "4.0 MiB", "5.0 MiB"], True),
+        (["1.0 MiB", HIDDEN, HIDDEN, "4.0 MiB", "5.0 MiB"], True),
+        (["4.5 MiB", HIDDEN, "3.0 MiB", "4.0 MiB", "5.0 MiB"], False),
+        ([HIDDEN, HIDDEN, HIDDEN, HIDDEN, "5.0 MiB"], False),
+        (["1.0 MiB", "2.0 MiB", "3.0 MiB", "4.0 MiB", HIDDEN], False),
     ],
 )
 def test_a_copy_is_steady_unless_it_stands_or_begins_again(sizes, is_steady):
-    texts = [f"Node 2 is receiving a copy: {size} of about 30.1 MiB." if size else "Degraded" for size in sizes]
+    others = {None: "Degraded", HIDDEN: HIDDEN}
+    texts = [others.get(size, f"Node 2 is receiving a copy: {size} of about 30.1 MiB.") for size in sizes]
     samples = [Sample(10 * place, 10 * place, 1, text, []) for place, text in enumerate(texts)]
     assert is_copying_steadily(samples, 40) == is_steady

@@ -229,12 +229,16 @@ def _some(items: Collection[str]) -> str:
 
 
 def is_copying_steadily(samples: Sequence[Sample], seconds: float) -> bool:
-    """Whether a node has received a copy for so long, which has never begun again, and has grown in both halves."""
+    """Whether a node has received a copy for so long, which has never begun again, and has grown in both halves.
+
+    A catch-up hides the copy's size. Its time counts once it has ended.
+    """
     sizes: list[float] = []
     for sample in reversed([each for each in samples if each.status]):
-        if not (copy := re.search(r"is receiving a copy: ([\d.]+) ([KMG])iB", sample.status)):
+        if copy := re.search(r"is receiving a copy: ([\d.]+) ([KMG])iB", sample.status):
+            sizes.insert(0, float(copy[1]) * 1024 ** "KMG".index(copy[2]))
+        elif not (sizes and "is catching up" in sample.status):
             break
-        sizes.insert(0, float(copy[1]) * 1024 ** "KMG".index(copy[2]))
         if samples[-1].began - sample.began >= seconds:
             return sizes == sorted(sizes) and sizes[0] < sizes[len(sizes) // 2] < sizes[-1]
     return False

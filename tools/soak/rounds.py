@@ -314,7 +314,8 @@ class Rounds:
         if is_copying_steadily(self._watch.samples, self._options.patience / 2):
             widen_links()
         self._watch.hurry()
-        return "the cluster is not Healthy"
+        lines = [line for sample in self._watch.samples[-1:] for line in sample.status.splitlines()]
+        return " ".join(["the cluster is not Healthy.", *(line for line in lines if line.endswith("."))])
 
     def _await_clients(self) -> None:
         began = time.monotonic()
