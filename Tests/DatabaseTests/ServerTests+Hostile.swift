@@ -36,6 +36,22 @@ extension ServerTests {
         }
     }
 
+    /// These texts are too short to get a thread of their own. Whether SQLite takes them depends on its version.
+    @Test(arguments: [
+        ("", "1", "+1"), ("", "1.5", "*2"), ("", "'a'", "||'b'"), ("", "now()", "-'1s'"), ("", "1", "::int"),
+        ("- ", "1", ""), ("not ", "true", ""), ("abs(", "1", ")"), ("date(", "now()", ")"), ("(select ", "1", ")"),
+    ])
+    func nestingUpToTheLimitFitsTheStack(before: String, innermost: String, after: String) async throws {
+        try await Self.withServer { _, ports in
+            let client = try Self.connect(ports[0])
+            for depth in [290, 440, 890] {
+                let text = String(repeating: before, count: depth) + innermost + String(repeating: after, count: depth)
+                let answer = try client.query("select " + text)
+                #expect(answer.rows.count == 1 || answer.errors == ["54001"], "\(depth): \(answer.errors)")
+            }
+        }
+    }
+
     /// Each level of grouping sets multiplies the work of the translator by 64.
     @Test func aTimeoutEndsTheTranslation() async throws {
         try await Self.withServer { _, ports in

@@ -5,6 +5,8 @@ import SQLText
 package enum PostgresLanguage {
     /// Bytes of a text. Its parser and the tree take a multiple of it, also of the thread's stack.
     package static let maxBytes = 1 << 20
+    /// The least stack of a thread that translates. A level of nesting takes up to some 30 KiB, from two bytes of text.
+    package static let stackBytes = 64 << 20
 
     /// Left to itself the parser takes a new key for each thread, to free its memory at that thread's end, and never gives one back.
     /// A process has 1,024, and each client has a thread.
@@ -22,7 +24,8 @@ package enum PostgresLanguage {
     /// Splits a text into its statements: one may make a table that the next one uses, so each is translated when those
     /// before it have run.
     ///
-    /// This and `translate` are to be called on a thread whose stack fits: some 600 bytes for each byte of the text.
+    /// This and `translate` are to be called on a thread whose stack fits: `stackBytes` up to 8 KiB of text, and
+    /// some 600 bytes more for each further byte.
     package static func split(_ text: String) throws -> [String] {
         guard text.utf8.count <= self.maxBytes else {
             throw LanguageError("54000", "a statement's text is at most \(self.maxBytes) bytes")

@@ -1,5 +1,6 @@
 package import Database
 import Platform
+import PostgresLanguage
 package import Replication
 
 /// What a crash cut off is done again as a client would do it: with the same functions, and under the same constraints.
@@ -10,7 +11,7 @@ extension PostgresServer {
         _ transactions: [KeptTransaction], as batch: String, in name: String, isDry: Bool,
         _ answer: @escaping @Sendable (Result<Int, SpaceRefusal>) -> Void
     ) {
-        let isStarted = startThread(stackBytes: 16 << 20) {
+        let isStarted = startThread(stackBytes: PostgresLanguage.stackBytes) {
             do {
                 answer(.success(try self.replayUntilDone(transactions, as: batch, in: name, isDry: isDry)))
             } catch {

@@ -6,6 +6,7 @@ package import Logging
 package import NIOCore
 import NIOPosix
 package import Platform
+import PostgresLanguage
 package import PostgresRelay
 import Synchronization
 package import TLS
@@ -116,7 +117,7 @@ package final class PostgresServer: Sendable {
         }
         guard let id else { return client.stream.drop() }
         listener.watch(socket, as: UInt32(id))
-        let isStarted = startThread(stackBytes: 16 << 20) {
+        let isStarted = startThread(stackBytes: PostgresLanguage.stackBytes) {
             PostgresSession(self, client, id: id).run()
             self.state.withLock { _ = $0.clients.removeValue(forKey: id) }
             client.stream.close()

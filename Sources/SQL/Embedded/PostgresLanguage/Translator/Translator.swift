@@ -229,6 +229,7 @@ final class Translator {
     /// Tables that are changed, with foreign keys to what is gone.
     lazy var repairs = Removal(self.schema)
     private var depth = 0
+    private let stack = StackAllowance(bytes: PostgresLanguage.stackBytes / 4 * 3)
     private var steps = 0
     private var bytes = 0
 
@@ -264,7 +265,7 @@ final class Translator {
         self.zone = zone
     }
 
-    /// SQLite takes expressions up to this depth, and so does the thread's stack.
+    /// SQLite takes expressions up to this depth.
     static let maxDepth = 900
     /// Several times what the longest text has of expressions, relations and queries.
     private static let maxSteps = 2_000_000
@@ -286,6 +287,7 @@ final class Translator {
         guard self.depth <= Self.maxDepth else {
             throw LanguageError("54001", "the statement is nested more than \(Self.maxDepth) levels deep")
         }
+        guard !self.stack.isExceeded else { throw LanguageError("54001", "the statement is nested too deeply") }
         self.steps += 1
         guard self.steps <= Self.maxSteps else { throw LanguageError.tooComplex }
         if self.steps % 256 == 0, self.isCancelled() {
