@@ -231,7 +231,8 @@ def _some(items: Collection[str]) -> str:
 def is_copying_steadily(samples: Sequence[Sample], seconds: float) -> bool:
     """Whether a node has received a copy for so long, which has never begun again, and has grown in both halves.
 
-    A catch-up hides the copy's size. Its time counts once it has ended.
+    A catch-up hides the size of the copy and shares its link, so its time counts once it has ended. Only the sizes
+    that were shown are judged.
     """
     sizes: list[float] = []
     for sample in reversed([each for each in samples if each.status]):

@@ -31,6 +31,7 @@ class Strike(Span):
     # Any of them is right. Empty if it needs no incident.
     causes: Collection[str]
     ends_process: bool = False
+    # A wait that the large writes alone explain is not held against it, since that also occurs without any fault.
     may_be_harmless: bool = False
 
 
