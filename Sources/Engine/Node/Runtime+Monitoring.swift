@@ -64,7 +64,7 @@ extension Runtime {
         snapshot.certificateExpiry = self.configuration.tls?.expiry?.seconds
         snapshot.backups = (self.core.backups.version, self.core.backups.status, self.core.backups.secrets)
         monitor.publish(snapshot)
-        let pause = Nanoseconds.milliseconds(2) * UInt64(names.count)
+        let pause = Nanoseconds.milliseconds(5) * UInt64(names.count)
         self.monitoring.due = began + min(max(Monitoring.interval, pause), Nanoseconds.seconds(1))
         // With a long ledger on an overloaded machine, a snapshot can outlast the interval. One would then be due at every tick,
         // and the loop would never look at its sockets.

@@ -107,7 +107,7 @@ extension ChunkStore {
         let declaration = Task { await self.declareVolume(in: space.group) }
         defer { declaration.cancel() }
         while let pause = try? await self.reconcile(space, upkeep) {
-            await upkeep.alarm.sleep(for: .nanoseconds(pause))
+            await upkeep.alarm.sleep(for: .nanoseconds(CommonWake.rest(atLeast: pause, from: Self.now)))
         }
     }
 
