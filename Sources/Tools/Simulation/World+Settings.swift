@@ -21,13 +21,10 @@ extension World {
         return isLong ? .milliseconds(600) : ReadLease.standardLength
     }
 
-    /// Where snapshots are to fail, so that logs come to their limit.
-    var hasTinyLogs: Bool { self.options.faults[.snapshotErrors] > 0 }
-
-    /// Unless logs are tiny, as large, by the checkpoints, as on a real node.
+    /// Small where snapshots are to fail, so that logs come to it; else as large, by the checkpoints, as on a real node.
     var maxLogBytes: Int {
         if self.trial != nil { return self.options.bug == .keepsLittleLog ? 512 << 10 : 8 << 20 }
-        return self.hasTinyLogs ? self.checkpointBytes / 4 : self.checkpointBytes * 16
+        return self.options.faults[.snapshotErrors] > 0 ? self.checkpointBytes / 4 : self.checkpointBytes * 16
     }
 
     /// A command that pauses looks its keys up again each time, and has to come further all the same.

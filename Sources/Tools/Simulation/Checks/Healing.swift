@@ -38,7 +38,11 @@ final class Healing: WorldPart {
         case .faults, .done:
             break
         }
-        guard self.now - self.healedAt < self.options.recoveryBound + self.allowance else {
+        let timeForRoom = self.world.ballast?.timeForRoom ?? 0
+        let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
+        // Simulated snapshots are written in small blocks, so each round of them takes seconds at these sizes.
+        let timeForBytes: Nanoseconds = self.options.workload.drawsSizes ? .seconds(40) : 0
+        guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive + timeForBytes else {
             if let ballast = self.world.ballast, self.phase != .recovering, ballast.isUnfinished {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }
@@ -53,18 +57,6 @@ final class Healing: WorldPart {
             }
             throw Violation(self.phase == .demanding ? .requestsAnswered : .liveness, self.stateOfAffairs)
         }
-    }
-
-    /// What a run may take beyond the bound.
-    private var allowance: Nanoseconds {
-        let timeForRoom = self.world.ballast?.timeForRoom ?? 0
-        let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
-        // Simulated snapshots are written in small blocks, so each round of them takes seconds at these sizes.
-        let timeForBytes: Nanoseconds = self.options.workload.drawsSizes ? .seconds(40) : 0
-        // A tiny log still fills after the healing. Its replica then stalls, and stays out of the in-sync set for up to 8 s.
-        let isServing = self.phase == .settling || self.phase == .done
-        let timeToRejoin: Nanoseconds = self.world.hasTinyLogs && isServing ? .seconds(8) : 0
-        return timeForRoom + timeForArchive + timeForBytes + timeToRejoin
     }
 
     private func enter(_ phase: World.Phase) {
