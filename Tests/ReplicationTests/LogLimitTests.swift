@@ -39,6 +39,21 @@ import Testing
         #expect(cluster.propose(1) == .accepted(cluster[1].replica.lastIndex))
     }
 
+    @Test func aFollowerAtItsLimitTakesOneCheckpoint() {
+        let cluster = self.cluster()
+        _ = self.propose(20, to: cluster)
+        #expect((1...3).allSatisfy { cluster[$0].replica.isLogFull })
+        for _ in 0..<3 {
+            _ = cluster.input(1) {
+                $0.propose(.checkpoint, payload: [], wall: WallTime(nanoseconds: 1), now: $1, into: &$2)
+            }
+            cluster.settle()
+            #expect(cluster[1].replica.commitIndex == 22)
+        }
+        cluster.run(.seconds(3))
+        #expect((1...3).map { cluster[$0].replica.lastIndex } == [24, 22, 22])
+    }
+
     /// 3 takes no snapshots; the others do.
     @Test func aFollowerAtItsLimitIsLeftBehindAndComesBack() {
         let cluster = self.cluster()

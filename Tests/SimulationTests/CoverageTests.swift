@@ -67,6 +67,8 @@ struct CoverageTests {
         ),
         (.logClosed, "505021650359+strategy=primary-backup+workload=database+faults=full-logs"),
         (.logClosed, "771200327+strategy=primary-backup+workload=quiet+faults=full-logs"),
+        (.logClosed, "1798997205261+strategy=primary-backup+workload=files+faults=full-logs"),
+        (.logClosed, "1798997203069+strategy=in-sync+reads=lease+workload=files+faults=full-logs"),
         (
             .readAsksForTimeAgain,
             "18+strategy=in-sync+ticks=500+faults=default,narrow-link=20,lasting-slow-disk=10,every=600"

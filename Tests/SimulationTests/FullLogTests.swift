@@ -136,7 +136,19 @@ import Testing
         for node: UInt32 in 1...3 { #expect(self.write(5, to: node, cluster) == 0) }
     }
 
-    /// Followers that are full have no room for a checkpoint, and the leader has nothing else to bring them further.
+    @Test func aWriteThatFillsTheLogHoldsUpNoOther() {
+        let cluster = self.started()
+        let value = String(repeating: "x", count: Self.limit)
+        for _ in 0..<5 {
+            cluster.submit(cluster.leaders()[0], set: "key", value, client: 7)
+            cluster.run(.milliseconds(500))
+            #expect(cluster.cores.values.allSatisfy { $0.inspect(.default)!.logBytes < Self.limit / 2 })
+        }
+        #expect(cluster.replies[7] == Array(repeating: "+OK\r\n", count: 5))
+        #expect(!cluster.events.contains { if case .snapshotUnconfirmed = $0.event { true } else { false } })
+    }
+
+    /// Followers that are full have no room for a second checkpoint, and the leader has nothing else to bring them further.
     @Test func fullFollowersHelpThemselves() {
         let cluster = self.started()
         cluster.failsSnapshots = [1, 2, 3]

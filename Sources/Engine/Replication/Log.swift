@@ -71,6 +71,7 @@ public struct Log: Sendable {
     /// Of a log that does not end in a hole.
     public var lastHash: Hash128 { self.entries.last?.hash ?? self.baseHash }
     public var lastTime: WallTime { self.entries.last?.time ?? self.baseTime }
+    var endsWithCheckpoint: Bool { self.entries.last?.kind == .checkpoint }
 
     /// - Precondition: `index` is in `firstIndex...lastIndex`, and no hole. O(1); O(log holes) where there are any.
     public func entry(at index: LogIndex) -> Entry {

@@ -2,8 +2,8 @@
 /// the log (docs/decisions/0016-bounded-log.md). Whoever is at the limit says nothing of what it does not take: its leader
 /// goes on with the others, and finds out where the logs meet when there is room again.
 ///
-/// A follower takes nothing at all beyond: it learns the commit index all the same, so that it applies what it has and can
-/// take a snapshot of that. A leader refuses what clients want. It still proposes what brings a snapshot (a checkpoint),
+/// A follower takes only one checkpoint beyond: it learns the commit index all the same, so that it applies what it has and
+/// can take a snapshot of that. A leader refuses what clients want. It still proposes what brings a snapshot (a checkpoint),
 /// and what it cannot lead without (its term's first entry, a change of members); all of them are small, and rare.
 ///
 /// The limit is twice as high for a follower that does not know its log to be committed, as after a start:
@@ -41,12 +41,15 @@ extension Replica {
         guard let last = append.entries.last, last.index > self.log.lastIndex else { return }
         let limit = self.logLimit
         var bytes = self.log.memoryBytes
+        var endsWithCheckpoint = self.log.endsWithCheckpoint
         for (at, entry) in append.entries.enumerated() where entry.index > self.log.lastIndex {
-            guard bytes < limit else {
+            // The writes that fill a leader's log fill its followers' too, and the checkpoint behind them makes room.
+            guard bytes < limit || entry.kind == .checkpoint && !endsWithCheckpoint else {
                 append.entries.removeSubrange(at...)
                 return
             }
             bytes += Log.memoryBytes(of: entry)
+            endsWithCheckpoint = entry.kind == .checkpoint
         }
     }
 }
