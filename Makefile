@@ -405,7 +405,7 @@ peers: $(NEEDS_FAST) $(PYTHON)
 bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'
 
-# Every pair of a kind and a fault, and then MINUTES more, for each strategy. Needs root, for namespaces and mounts.
+# Every pair of a kind and a fault, and at least MINUTES, for each strategy. Needs root, for namespaces and mounts.
 soak: $(STRATEGIES:%=soak-%)
 soak-%: setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --all-pairs --minutes $(or $(MINUTES),0)

@@ -72,9 +72,9 @@ class Rounds:
     def run(self) -> None:
         with self._reporting():
             self._recover()
+            deadline = time.monotonic() + self._options.minutes * 60
             while self._options.all_pairs and (self.faults.due() or self.commands.due()):
                 self._round()
-            deadline = time.monotonic() + self._options.minutes * 60
             while time.monotonic() < deadline or self._drawn < self._options.count:
                 self._round()
         self._judge_account()

@@ -46,7 +46,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--kintsugi", type=Path, required=True, help="the program")
     add("--strategy", choices=STRATEGIES, required=True)
     add("--all-pairs", action="store_true", help="first cover every pair of a kind and a fault or command, or fail")
-    add("--minutes", type=float, help="how long to go on: 20 by default, and 0 with --all-pairs or --count")
+    add("--minutes", type=float, help="to run at least: 20 by default, and 0 with --all-pairs or --count")
     add("--count", type=int, default=0, help="go on until so many faults have been injected")
     add("--kinds", nargs="+", choices=KINDS, default=list(KINDS), help="of clients; cache has to be among them")
     add("--poll", type=float, default=PAUSE_SECONDS, help="seconds between two samples of the verdict")
