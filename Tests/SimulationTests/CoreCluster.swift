@@ -37,6 +37,8 @@ final class CoreCluster {
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     /// Who can talk: each pair of two in one set.
     var reach: [Set<UInt32>]
+    /// A node whose packets are all dropped. Its connections stay open, and their messages wait.
+    var silenced: UInt32?
     private var links: Set<[UInt32]> = []
     private var inbox: [Transmission] = []
     /// If not nil, journals complete nothing by themselves: these are their batches, by node.
@@ -232,7 +234,7 @@ final class CoreCluster {
             for node in self.cores.keys.sorted() {
                 guard let core = self.cores[node] else { continue }
                 core.begin(now: self.now, wall: self.wall(node))
-                for link in self.links where link.contains(node) {
+                for link in self.links where link.contains(node) && !self.isSilent(link) {
                     let other = link[0] == node ? link[1] : link[0]
                     core.peerWatch.heard(
                         NodeID(other), self.cores[other]!.peerWatch.beat(to: NodeID(node)), at: self.now)
@@ -246,6 +248,8 @@ final class CoreCluster {
         }
         return isDone()
     }
+
+    private func isSilent(_ link: [UInt32]) -> Bool { self.silenced.map(link.contains) ?? false }
 
     private func connect() {
         let up = self.cores.keys.sorted()
@@ -313,8 +317,9 @@ final class CoreCluster {
         while !self.inbox.isEmpty {
             let next = self.inbox.removeFirst()
             let (from, to, message) = (next.from, next.to, next.message)
-            if next.due > self.now { stalled.insert([from.node.rawValue, to]) }
-            guard !stalled.contains([from.node.rawValue, to]), isHere(from.node.rawValue, to, message) else {
+            let link = [from.node.rawValue, to]
+            if next.due > self.now || self.isSilent(link) { stalled.insert(link) }
+            guard !stalled.contains(link), isHere(from.node.rawValue, to, message) else {
                 waiting.append(next)
                 continue
             }

@@ -114,6 +114,30 @@ import Testing
         #expect(try self.faults(2).map(\.cause) == [.isolated, .isolated])
     }
 
+    private func failChunkProbes(seconds: Int) {
+        for _ in 0..<seconds {
+            self.cluster.run(.seconds(1))
+            self.cluster.cores[2]!.health.probedChunkPort(of: NodeID(3), isOpen: false)
+        }
+    }
+
+    /// The last probe may begin before the link heals and time out after that. No further probe follows it.
+    @Test(arguments: [0, 1]) func probesOfAnIsolatedNodeDoNotBlameItsChunkPort(lateProbes: Int) throws {
+        self.cluster.silenced = 3
+        self.failChunkProbes(seconds: 8)
+        self.cluster.silenced = nil
+        self.failChunkProbes(seconds: lateProbes)
+        #expect(try self.faults().map(\.cause) == [.isolated])
+    }
+
+    @Test func aChunkPortThatStaysClosedAfterAnIsolationIsRecorded() throws {
+        self.cluster.silenced = 3
+        self.failChunkProbes(seconds: 8)
+        self.cluster.silenced = nil
+        self.failChunkProbes(seconds: 8)
+        #expect(try self.faults(2).map(\.cause) == [.isolated, .chunkPort])
+    }
+
     @Test func fullDisksHaveTheirRealOutage() throws {
         for core in self.cluster.cores.values { core.disks.checkedFreeSpace(isExhausted: true) }
         for node: UInt32 in 1...2 { self.cluster.cores[node]!.journalFailed(.full, canPromise: true) }

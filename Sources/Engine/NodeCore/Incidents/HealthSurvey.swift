@@ -95,6 +95,7 @@ package final class HealthSurvey: CorePart {
         if self.roster.peers[at].isRefused || !self.roster.peers[at].isConnected || self.bulk.isFilling(linkTo: node) {
             self.roster.peers[at].link.excuse(now: self.now)
         }
+        if self.roster.peers[at].isUnreachable { self.roster.peers[at].link.noteUnreachable(now: self.now) }
         let roundTrip = self.roster.peers[at].awaited.roundTrip.estimate
         self.roster.peers[at].link.measure(roundTrip: roundTrip, now: self.now)
         guard !self.isExcused(node) else { return [] }

@@ -5,8 +5,9 @@ import Replication
 struct LinkWatch {
     private(set) var fastest = Nanoseconds.max
     private(set) var isSlow = false
-    /// When either core last stood still, or the peer was unreachable. Both would explain a symptom better than the link does.
+    /// When either core last stood still, or the peer was disconnected. Both would explain a symptom better than the link does.
     private var excusedAt = Instant(nanoseconds: 0)
+    private var unreachableAt = Instant(nanoseconds: 0)
     private var chunkPortFailedAt: Instant?
     /// The longest recent delay of either core. A round trip includes several such delays on a busy machine.
     private var stall: (time: Nanoseconds, at: Instant) = (Self.punctual, Instant(nanoseconds: 0))
@@ -39,8 +40,13 @@ struct LinkWatch {
             && (self.isSlow || now - self.excusedAt > .seconds(1))
     }
 
+    /// While the whole peer is unreachable, a failed probe says nothing about its chunk port.
+    mutating func noteUnreachable(now: Instant) { (self.unreachableAt, self.chunkPortFailedAt) = (now, nil) }
+
+    /// A probe takes up to a second to fail, so it may have begun during an earlier fault.
     mutating func probedChunkPort(isOpen: Bool, now: Instant) {
-        let counts = self.chunkPortFailedAt != nil || now - self.excusedAt > .milliseconds(1500)
+        let isUndisturbed = now - max(self.excusedAt, self.unreachableAt) > .milliseconds(1500)
+        let counts = self.chunkPortFailedAt != nil || isUndisturbed
         self.chunkPortFailedAt = !isOpen && counts ? now : nil
     }
 
