@@ -25,6 +25,7 @@ def incident(cause="isolated", nodes=(2,), second=20, **fields):
 
 STOPPED = incident("stopped", [1], 10)
 CONGESTED = incident("no answer", second=12, kind="network", repair_ms=3500)
+LONG_CONGESTED = CONGESTED | {"repair_ms": 30000}
 
 
 @pytest.mark.parametrize(
@@ -55,6 +56,11 @@ CONGESTED = incident("no answer", second=12, kind="network", repair_ms=3500)
         (Episode([DRAIN], [Write(11, 17, True, 1)], [CONGESTED], narrowed=3), ["drain"]),
         (Episode([DRAIN], [Write(16, 22, True, 1)], [CONGESTED], narrowed=2), ["drain"]),
         (Episode([AWAY], [Write(11, 17, True, 1)], [CONGESTED], narrowed=2), ["restart"]),
+        (Episode([CUT], [WAIT], [LONG_CONGESTED], narrowed=2), []),
+        (Episode([CUT], [WAIT], [LONG_CONGESTED]), ["cut-off"]),
+        (Episode([CUT], [WAIT], [CONGESTED | {"repair_ms": 12000}], narrowed=2), ["cut-off"]),
+        (Episode([CUT], [WAIT], [LONG_CONGESTED | {"nodes": [3]}], narrowed=3), ["cut-off"]),
+        (Episode([Strike(20, 30, "kill", [2], ["killed"])], [WAIT], [LONG_CONGESTED], narrowed=2), ["kill"]),
         (Episode([SCRUB], [WAIT], []), ["scrub"]),
         (Episode([SCRUB], [WAIT], [], queueing_seconds=1), []),
         (Episode([SCRUB], [REFUSAL], [], queueing_seconds=1), ["scrub"]),

@@ -17,6 +17,7 @@ HANDOVER_SECONDS = 5
 BACKDATING_SECONDS = 1.5
 DELAY_TOLERANCE = 0.2
 DELAY_TOLERANCE_SECONDS = 0.05
+NETWORK_CAUSES = {"isolated", "no answer", "link down"}
 # Of a failover: each count with its bound, and what refers to the present.
 LOSSES = {"writes_lost": "writes_lost_max", "wal_bytes_lost": "wal_bytes_lost_max"}
 MUTABLE_FIELDS = {*LOSSES, *LOSSES.values(), "quarantine", "space_dropped"}
@@ -82,6 +83,12 @@ class Episode:
         longest = FELT_SECONDS + self.queueing_seconds
         return [write for write in felt if write.seconds >= longest or not write.is_acknowledged]
 
+    def cuts_congested_link(self, strike: Strike) -> bool:
+        """A link that is out already cannot fail again, so its incident stands for the fault if it outlasts it."""
+        if self.narrowed not in strike.nodes or NETWORK_CAUSES.isdisjoint(strike.causes):
+            return False
+        return any(span.began <= strike.began and strike.ended <= span.ended for span in self._congestions())
+
     def _congestions(self) -> Iterator[Span]:
         """As the ledger has recorded them."""
         for incident in self.incidents:
@@ -123,9 +130,9 @@ def nodes_of(incident: Any) -> Sequence[int]:
 
 
 def missing_faults(episode: Episode) -> Iterator[Finding]:
-    """An incident of another node, or one that was open before, does not stand for a fault."""
+    """An incident of another node, or of an earlier fault, does not stand for a fault."""
     for strike in episode.strikes:
-        is_recorded = any(
+        is_recorded = episode.cuts_congested_link(strike) or any(
             incident["cause"] == "unexplained" or set(nodes_of(incident)) & set(strike.nodes)
             for incident in episode.incidents_of(strike)
         )
