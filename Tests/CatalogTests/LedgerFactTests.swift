@@ -69,6 +69,28 @@ import Testing
         #expect(seen.map(\.back) == [nil, .seconds(2)])
     }
 
+    /// Node 1 is heard again at second 102, but serves only 400 ms later. Its S3 port's refusals are counted after that.
+    @Test func anIncidentAwaitsRefusalsThatAreCountedLate() {
+        var (meter, facts) = (ServiceMeter(me: NodeID(3), run: 1), FactSet())
+        func report(after milliseconds: UInt64) -> [Assessment] {
+            for fact in meter.takeNews(now: self.reading(102, milliseconds).instant) { facts.interruptions.take(fact) }
+            self.apply(.facts(Ledger.Report(of: NodeID(3), seen: 0, facts)), at: 103)
+            return self.catalog.ledger.assess(present: [NodeID(3)]).filter(\.isComplete)
+        }
+        var silence = self.condition(.silent, of: 1, by: 3, at: 100, window: 0, length: 2)
+        silence.back = .milliseconds(2420)
+        facts.conditions.take(silence)
+        meter.out(.default, for: [NodeID(1)], after: nil, now: self.reading(102, 400))
+        meter.served(.default, term: 1, now: self.reading(102, 420).instant)
+        _ = report(after: 420)
+        meter.refused(in: .default, count: 2, for: [], now: self.reading(102, 460))
+        for milliseconds: UInt64 in [700, 1200] {
+            self.apply(.closeIncidents(report(after: milliseconds).map(\.closure)), at: 103)
+        }
+        #expect(self.catalog.incidents().map(\.cause) == [.silent])
+        #expect(self.catalog.incidents().map(\.refused) == [2])
+    }
+
     @Test func incidentsCloseWhileNewOnesKeepComing() {
         var overdue = OverdueIncidents()
         for second: UInt64 in 1...30 {

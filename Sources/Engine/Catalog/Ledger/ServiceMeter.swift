@@ -134,8 +134,11 @@ package struct ServiceMeter: Sendable {
             (open.fact.isServed, open.fact.blamed) = (true, nodes)
             self.open[group] = open
         }
+        let wasNotable = self.open[group]!.fact.isNotable
         self.open[group]!.extend(to: now.instant)
         change(&self.open[group]!.fact)
+        // The incident that explains it may be about to close, and does not wait for a slight interruption.
+        if !wasNotable, self.open[group]!.fact.isNotable { self.open[group]!.reportAfter = now.instant }
     }
 
     private mutating func begin(_ group: GroupID, at start: Instant, now: Reading) -> Open {
