@@ -58,6 +58,7 @@ LONG_CONGESTED = CONGESTED | {"repair_ms": 30000}
         (Episode([AWAY], [Write(11, 17, True, 1)], [CONGESTED], narrowed=2), ["restart"]),
         (Episode([CUT], [WAIT], [LONG_CONGESTED], narrowed=2), []),
         (Episode([CUT], [WAIT], [LONG_CONGESTED]), ["cut-off"]),
+        (Episode([CUT], [WAIT], [LONG_CONGESTED | {"cause": "slow link"}], narrowed=2), ["cut-off"]),
         (Episode([CUT], [WAIT], [CONGESTED | {"repair_ms": 12000}], narrowed=2), ["cut-off"]),
         (Episode([CUT], [WAIT], [LONG_CONGESTED | {"nodes": [3]}], narrowed=3), ["cut-off"]),
         (Episode([Strike(20, 30, "kill", [2], ["killed"])], [WAIT], [LONG_CONGESTED], narrowed=2), ["kill"]),

@@ -17,7 +17,7 @@ HANDOVER_SECONDS = 5
 BACKDATING_SECONDS = 1.5
 DELAY_TOLERANCE = 0.2
 DELAY_TOLERANCE_SECONDS = 0.05
-NETWORK_CAUSES = {"isolated", "no answer", "link down"}
+CUT_CAUSES = {"isolated", "no answer", "link down"}
 # Of a failover: each count with its bound, and what refers to the present.
 LOSSES = {"writes_lost": "writes_lost_max", "wal_bytes_lost": "wal_bytes_lost_max"}
 MUTABLE_FIELDS = {*LOSSES, *LOSSES.values(), "quarantine", "space_dropped"}
@@ -76,7 +76,7 @@ class Episode:
         if strike.causes and not strike.may_be_harmless:
             return felt
         if not strike.causes:
-            felt = [write for write in felt if not any(map(write.overlaps, self._congestions()))]
+            felt = [write for write in felt if not any(map(write.overlaps, self._congestions(self.incidents)))]
         if strike.name == "drain":
             return [write for write in felt if write.seconds >= HANDOVER_SECONDS]
         # D leaves out waits for chunks, and no node sees a request that is still queued on its link.
@@ -85,13 +85,14 @@ class Episode:
 
     def cuts_congested_link(self, strike: Strike) -> bool:
         """A link that is out already cannot fail again, so its incident stands for the fault if it outlasts it."""
-        if self.narrowed not in strike.nodes or NETWORK_CAUSES.isdisjoint(strike.causes):
+        if self.narrowed not in strike.nodes or CUT_CAUSES.isdisjoint(strike.causes):
             return False
-        return any(span.began <= strike.began and strike.ended <= span.ended for span in self._congestions())
+        cuts = [incident for incident in self.incidents if incident["cause"] in CUT_CAUSES]
+        return any(span.began <= strike.began and strike.ended <= span.ended for span in self._congestions(cuts))
 
-    def _congestions(self) -> Iterator[Span]:
+    def _congestions(self, incidents: Sequence[Any]) -> Iterator[Span]:
         """As the ledger has recorded them."""
-        for incident in self.incidents:
+        for incident in incidents:
             if self.narrowed in nodes_of(incident) and incident["kind"] == "network" and incident["repair_ms"]:
                 yield Span(self.detected(incident), self.detected(incident) + incident["repair_ms"] / 1000)
 
