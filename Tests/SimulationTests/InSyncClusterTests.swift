@@ -1,3 +1,4 @@
+import Catalog
 import Formats
 import NodeCore
 import Replication
@@ -27,6 +28,30 @@ import Testing
         cluster.stop(copy)
         cluster.submit(primary, set: "k", "without it again", client: 2)
         #expect(cluster.run(.seconds(1)) { cluster.replies[2]?.count == 1 })
+    }
+
+    @Test(
+        "a copy stays in the set if it hears from the first primary before it hears of the space",
+        arguments: [Strategy.inSync, .primaryBackup], 0..<3)
+    func hearsOfTheSpaceLate(strategy: Strategy, place: Int) throws {
+        let cluster = CoreCluster(4)
+        cluster.start(1, 2, 3, 4)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4) })
+        cluster.run(.seconds(2))
+        // The catalog's leader has no copy, so that its news and the primary's travel on different links.
+        let maker = try #require(cluster.leaders(.system).first)
+        let copies = cluster.founders.filter { $0.node.rawValue != maker }
+        let late = copies[place].node.rawValue
+        cluster.delay = { from, to, _ in from == maker && to == late ? .milliseconds(40) : 0 }
+        var wish = SpaceTable.Wish(name: "carts", kind: .cache, members: copies)
+        (wish.isPlaced, wish.strategy) = (true, strategy)
+        cluster.submit(.write, maker, CatalogCommand.create(wish).encoded(), 1, to: .system)
+        cluster.run(.milliseconds(600))
+
+        let carts = try #require(cluster.cores[maker]?.spaces.first { $0.name == "carts" }).group.id
+        let primary = try #require(cluster.leaders(carts).first)
+        #expect(Set(cluster.voters(primary, carts)) == Set(copies))
+        #expect(try #require(cluster.cores[late]?.inspect(carts)).last > 0)
     }
 
     @Test(

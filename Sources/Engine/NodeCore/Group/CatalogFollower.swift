@@ -210,11 +210,12 @@ final class CatalogFollower: CorePart {
         return chosen.last
     }
 
-    /// The others may have a group a moment before this node's catalog does: whoever stands there waits for this node's vote.
-    /// Anything else is sent again.
+    /// The others may have a group a moment before this node's catalog does. A candidate there waits for this node's vote. An
+    /// appointed primary would dismiss this copy before it sent its first entry again. Anything else is sent again in time.
     func keepEarly(_ message: Message) {
         switch message.body {
         case .preVote, .vote: break
+        case .append(let append) where append.previousIndex == 0 && message.term.era > 0: break
         default: return
         }
         guard !self.catalog.spaces.hasDropped(message.group) else { return }
