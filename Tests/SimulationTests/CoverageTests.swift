@@ -60,6 +60,7 @@ struct CoverageTests {
         (.diskRestored, "663000001+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
         (.diskRestored, "663000020+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
         (.diskRestored, "661300528+nodes=4+ticks=200+workload=placed+faults=rollbacks"),
+        (.diskRestored, "1798997204633+strategy=in-sync+ticks=200+workload=files+faults=rollbacks"),
         (.holesFilled, "992801872+workload=database+faults=rot,death-after-rot"),
         (
             .holesFilled,

@@ -4,19 +4,10 @@ import Replication
 
 /// What must hold of a space of files.
 final class FilesCheck: FilesPart {
-    private func namedChunks(at node: SimulatedNode) -> [Chunk] {
-        var (named, after): ([Chunk], UInt64) = ([], 0)
-        while after < .max, case .chunks(let page)? = self.files.ask(.chunks(after: after, limit: .max), at: node) {
-            named += page.named
-            after = page.through
-        }
-        return named
-    }
-
     /// The chunks that a node has to keep.
     private func share(of node: SimulatedNode) -> [Chunk] {
         let placement = self.files.spread.placement(at: node)
-        return self.namedChunks(at: node).filter { placement.keeps($0.name, at: node.member.node) }
+        return self.files.namedChunks(at: node).filter { placement.keeps($0.name, at: node.member.node) }
     }
 
     private func isUp(_ node: SimulatedNode) -> Bool {
@@ -27,7 +18,7 @@ final class FilesCheck: FilesPart {
     func checkChunks() throws {
         for node in self.present {
             guard let owed = self.files.owed[node.index], self.isUp(node) else { continue }
-            let (named, disk) = (Set(self.namedChunks(at: node)), self.files.chunks(of: node))
+            let (named, disk) = (Set(self.files.namedChunks(at: node)), self.files.chunks(of: node))
             // Slots that came to the node after its start are a move, and no part of its recovery.
             let placement = self.files.spread.placement(at: node)
             let isSame = !placement.isSpread || self.files.processes[node.index]?.firstPlacement == placement.version
@@ -65,10 +56,10 @@ final class FilesCheck: FilesPart {
     func checkEnd() throws {
         let first = self.present[0]
         try self.files.small.checkSmallObjects(at: first)
-        let named = self.namedChunks(at: first)
+        let named = self.files.namedChunks(at: first)
         for node in self.present {
             try self.files.mixed?.check(at: node)
-            guard self.namedChunks(at: node) == named else {
+            guard self.files.namedChunks(at: node) == named else {
                 throw Violation(.equalStates, "node \(node.number) names other chunks than node \(first.number)")
             }
             if let chunk = self.share(of: node).first(where: { !self.files.chunks(of: node).holds($0) }) {

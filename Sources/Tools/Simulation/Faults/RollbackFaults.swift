@@ -69,11 +69,12 @@ final class RollbackFaults: WorldPart {
     }
 
     /// Chunks go to a majority of the disks, which may be just those that are about to go back. One that is on a single disk
-    /// is not acknowledged, unless an earlier rollback has taken its other copies.
+    /// is not committed, unless an earlier rollback has taken its other copies.
     private func holdAllChunks(_ keepers: [SimulatedNode]) -> Bool {
         guard let files = self.world.files else { return true }
         let (all, kept) = (self.present.map(files.chunks), keepers.map(files.chunks))
-        let owed = Set(files.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks))
+        let acknowledged = files.objects.filter { $0.state == .acknowledged }.flatMap(\.chunks)
+        let owed = Set(acknowledged + self.present.flatMap(files.namedChunks))
         return all.flatMap(\.held).allSatisfy { chunk in
             kept.contains { $0.holds(chunk) } || all.count { $0.holds(chunk) } == 1 && !owed.contains(chunk)
         }

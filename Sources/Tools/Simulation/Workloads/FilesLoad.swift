@@ -209,6 +209,15 @@ final class FilesLoad: WorldPart, SimulatedLoad {
         _ = query.encoded.withUnsafeBytes { machine.read($0, &call) }
         return try? FilesReply(call.reply).withoutNotes
     }
+
+    func namedChunks(at node: SimulatedNode) -> [Chunk] {
+        var (named, after): ([Chunk], UInt64) = ([], 0)
+        while after < .max, case .chunks(let page)? = self.ask(.chunks(after: after, limit: .max), at: node) {
+            named += page.named
+            after = page.through
+        }
+        return named
+    }
 }
 
 /// A part of `FilesLoad`.
