@@ -30,6 +30,7 @@ import Testing
         #expect(cluster.run(.seconds(1)) { cluster.replies[2]?.count == 1 })
     }
 
+    /// `primary-backup` is a control: its first primary is chosen only after the copies have reported their logs.
     @Test(
         "a copy stays in the set if it hears from the first primary before it hears of the space",
         arguments: [Strategy.inSync, .primaryBackup], 0..<3)

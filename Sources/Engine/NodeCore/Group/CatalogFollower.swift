@@ -212,6 +212,8 @@ final class CatalogFollower: CorePart {
 
     /// The others may have a group a moment before this node's catalog does. A candidate there waits for this node's vote. An
     /// appointed primary would dismiss this copy before it sent its first entry again. Anything else is sent again in time.
+    ///
+    /// A leader of era 0 was elected. Its append is not kept: delivered late, it could make this node follow a leader that is gone.
     func keepEarly(_ message: Message) {
         switch message.body {
         case .preVote, .vote: break
