@@ -16,6 +16,15 @@ import Testing
         #expect(self.uploader.archived.until == second(2) && self.uploader.nextNumber == 3)
     }
 
+    @Test(arguments: [(99, 99), (0, 90)] as [(UInt64, UInt64)])
+    func aNewChainReportsItsOwnTimeUnlessThatIsLongPast(until: UInt64, reported: UInt64) {
+        var uploader = Uploader(continuing: ArchiveIndex(), nextNumber: 1)
+        uploader.follow(SourceList([.space()], dropped: []))
+        uploader.take(.start(at: until), at: second(100))
+        uploader.store(at: 100)
+        #expect(uploader.archived.reportedUntil == second(reported))
+    }
+
     @Test func anIdleClusterStoresOnlyHeartbeats() {
         #expect(self.uploader.batch(at: second(4)) == nil)
         #expect(self.uploader.batch(at: second(5))?.stretches == [])

@@ -50,6 +50,8 @@ import Testing
         "9002+workload=files+faults=rot,death-after-rot+archive=promoted",
         // A space that opened behind the fence took a write before the next tick.
         "9034+strategy=primary-backup+workload=writes+faults=rot+archive=promoted",
+        // The first report passed an entry that was not agreed yet, in the catalog and in a space.
+        "173+archive=healthy", "249+strategy=primary-backup+archive=healthy",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try self.run(token)
     }

@@ -82,6 +82,9 @@ package struct Base: Equatable, Sendable, ArchiveCodable {
 
 /// What the archive holds of each stream.
 package struct ArchiveIndex: Equatable, Sendable, ArchiveCodable {
+    /// An entry that has waited longer to be agreed when its chain begins may be dropped.
+    private static let longestAgreement = Nanoseconds.seconds(10)
+
     /// Oldest first.
     package var chains: [Chain] = []
 
@@ -89,6 +92,19 @@ package struct ArchiveIndex: Equatable, Sendable, ArchiveCodable {
 
     /// The archive holds every change of an earlier time, in all streams that it follows.
     package var until: WallTime? { self.chains.filter { $0.state == .open }.map(\.until).min() }
+
+    /// `until` as the catalog gets it. The nodes keep their entries from this time on.
+    ///
+    /// A new chain may have no time yet, and would seem decades behind. Its `since` cannot stand in:
+    ///
+    /// 1. Entry 8 is being synced, so the chain begins after entry 7. Entry 8 is older than `since`.
+    /// 2. The checkpoint for the chain's base drops entry 8 before the next round, and leaves a gap.
+    package var reportedUntil: WallTime? {
+        self.chains.filter { $0.state == .open }.map { chain in
+            let since = chain.since.nanoseconds
+            return max(chain.until, WallTime(nanoseconds: since - min(since, Self.longestAgreement)))
+        }.min()
+    }
 
     package func encode(into out: inout [UInt8]) { self.chains.encode(into: &out) }
     package init(_ reader: inout ByteReader) throws(MalformedBytes) { self.chains = try [Chain](&reader) }

@@ -11,8 +11,7 @@ extension ArchiveStatus {
     package static let awaitedMilliseconds: UInt64 = 10_000
 
     package mutating func describe(_ index: ArchiveIndex, bases: [Base], holes: [ArchiveAudit.Hole] = []) {
-        let ends = index.chains.filter { $0.state == .open }.map { max($0.until, $0.since) }
-        self.complete_until_ms = ends.min()?.milliseconds
+        self.complete_until_ms = index.reportedUntil?.milliseconds
         self.list(
             SpacePeriods.all(in: index, bases: bases).filter { $0.parent != .system }.map { Space($0, without: holes) })
     }

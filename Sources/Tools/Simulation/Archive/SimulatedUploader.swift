@@ -107,7 +107,7 @@ final class SimulatedUploader {
                 self.uploader.stored(batch, at: self.now)
                 self.isStoring = false
                 self.archive.noteArchived(
-                    nonce: nonce, until: self.uploader.archived.until, isFenced: hasMarker, by: self)
+                    nonce: nonce, until: self.uploader.archived.reportedUntil, isFenced: hasMarker, by: self)
                 self.takeBases()
                 self.rest()
             }
