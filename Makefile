@@ -3,7 +3,7 @@ SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
 DIST := dist
-LAST_RELEASE := 52979747
+LAST_RELEASE := 66e21a5c
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 # swift-format opens all its files at once, and an ordinary user may have 1,024 open.

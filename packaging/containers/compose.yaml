@@ -2,7 +2,7 @@
 name: kintsugi
 
 x-node: &node
-  image: kintsugi:0.9.0
+  image: kintsugi:0.10.0
   command:
     - serve
     - --dir=/var/lib/kintsugi/node

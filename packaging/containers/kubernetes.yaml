@@ -73,7 +73,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: kintsugi}
       containers:
         - name: kintsugi
-          image: kintsugi:0.9.0
+          image: kintsugi:0.10.0
           args:
             - serve
             # The volume's root belongs to root, so the node makes a directory of its own.

@@ -75,6 +75,12 @@ package enum Feature: Sendable {
     case ledgerFacts
     /// A space is not founded on disks that have left the cluster, and its `min-copies` follows the nodes.
     case currentFounders
+    /// A transaction or script that meets one of the cache's own limits is undone, and all growth counts as it happens.
+    case undoneTransactions
+    /// The catalog tells a lack of memory from a crash, and an operator can retry a halted command or lift a ban.
+    case memoryCrashes
+    /// Clients that wait for a key's elements take turns across all nodes, and one entry has a pipeline's subscriptions.
+    case waitingLines
 
     /// The protocol version that introduced it.
     @inlinable
@@ -96,6 +102,8 @@ package enum Feature: Sendable {
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
+        case .undoneTransactions, .memoryCrashes, .waitingLines:
+            10
         }
     }
 }

@@ -5,7 +5,7 @@ public import Replication
 public enum WireCodec {
     /// Lowest and highest version of what nodes say to each other, and write into their logs, that this program knows.
     public static let lowestVersion: UInt16 = 1
-    public static let highestVersion: UInt16 = 9
+    public static let highestVersion: UInt16 = 10
     /// A frame's length beyond which it is refused: the largest entry, with room.
     public static let maxFrameBytes = 24 << 20
     public static let headerBytes = 8
