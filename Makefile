@@ -1,4 +1,4 @@
-# Everything a developer types. `make setup` installs what the system lacks; the other targets call it for what they need.
+# Everything a developer types. Each target installs the system packages that it needs, through `tools/setup.sh`.
 SHELL := /bin/bash
 BUILD := .build/release
 PREFIX := /usr/local
@@ -7,7 +7,8 @@ LAST_RELEASE := 66e21a5c
 PYTHON := .build/python/bin/python
 HARNESS := PYTHONPATH=Benchmarks $(PYTHON) -B
 # swift-format opens all its files at once, and an ordinary user may have 1,024 open.
-SWIFT_FORMAT := find Package.swift Sources Tests -name '*.swift' -print0 | xargs -0 -n 500 swift format
+SWIFT_FILES := Package.swift Sources Tests
+SWIFT_FORMAT := $(if $(SWIFT_FILES),find $(SWIFT_FILES) -name '*.swift' -print0 | xargs -0 -n 500 swift format,true)
 # Exclusive access is checked in the tests; checking it here costs 6 % and finds nothing new.
 # Swift's runtime is linked in: the program runs where no toolchain is.
 # More jobs than processors: else the longest chain of modules, which begins with NIO, is taken up last, and ends alone.
@@ -49,16 +50,20 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
+.PHONY: test-setup check-swift check-python check-quick-python
 .PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
 help:
-	@echo "make check        lint, build incrementally and run the unit tests (ONLY=SwiftSuite, Tests/PythonFolder or test_name)"
+	@echo "make check        lint and test the modules with uncommitted changes, or with changes SINCE=COMMIT"
+	@echo "                  ONLY=SwiftSuite, Tests/PythonFolder or test_name selects tests instead"
 	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
 	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours (MINUTES), and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
+	@echo "make setup        install what the README and the tutorial need: the build's libraries, and four clients"
+	@echo "make test-setup   install what the tests need too, such as Redis, PostgreSQL, Chromium and Prometheus"
 	@echo
 	@echo "Targets that start nodes or make packages take the program in BINARY=PATH, except drill-broken and example."
 	@echo
@@ -124,7 +129,7 @@ release: $(NEEDS_FAST)
 workflows:
 	actionlint
 
-backups: setup $(NEEDS_DEBUG) $(PYTHON)
+backups: test-setup $(NEEDS_DEBUG) $(PYTHON)
 	$(WITH_PROGRAM) $(PYTEST) Tests/Backups
 
 containers: $(NEEDS_FAST) $(PYTHON)
@@ -134,7 +139,10 @@ containers: $(NEEDS_FAST) $(PYTHON)
 	unshare --net --pid --fork --mount-proc env $(HARNESS) packaging/containers/check.py '$(FAST_PROGRAM)'
 
 setup:
-	@tools/setup.sh
+	@tools/setup.sh tutorial
+
+test-setup:
+	@tools/setup.sh tests
 
 # In a fresh clone it does not wait for the optimiser, which takes most of a build.
 ifeq ($(BINARY)$(wildcard $(BUILD)/kintsugi),)
@@ -166,24 +174,33 @@ debug-build:
 	@tools/setup.sh build
 	$(DEBUG_BUILD) --product kintsugi
 
-test-build: setup
+test-build: test-setup
 	$(DEBUG_BUILD) --build-tests
 
-tested-build: setup
+tested-build: test-setup
 	$(TESTED_BUILD) --build-tests
 
 # A Python test is selected by its path or its name, and a Swift test by a regular expression.
-# A selection of which every test is skipped has not passed.
 PYTHON_PATHS := $(filter Tests/% ./Tests/%,$(ONLY))
 ifneq ($(PYTHON_PATHS)$(filter test_%,$(ONLY)),)
-check: lint setup $(NEEDS_DEBUG)
-	set -o pipefail; $(WITH_PROGRAM) $(PYTEST) $(or $(PYTHON_PATHS),Tests -k '$(ONLY)') | awk '{ print } END { exit !/ passed/ }'
+check: lint check-python
 else ifneq ($(ONLY),)
-check: lint test-build
-	$(WITH_PROGRAM) $(SWIFT_TEST) --filter '$(ONLY)'
+check: lint check-swift
 else
-check: lint units
+check: $(PYTHON)
+	@$(PYTHON) -B tools/test/affected.py $(SINCE:%=--since %) --make $(SUBMAKE)
 endif
+
+check-swift: test-build
+	$(WITH_PROGRAM) $(SWIFT_TEST) --filter '$(ONLY)'
+
+# A selection of which every test is skipped has not passed.
+check-python: test-setup $(NEEDS_DEBUG) $(PYTHON)
+	set -o pipefail; $(WITH_PROGRAM) $(PYTEST) $(or $(PYTHON_PATHS),Tests -k '$(ONLY)') | awk '{ print } END { exit !/ passed/ }'
+
+# pytest exits with 5 if the files have only long tests.
+check-quick-python: test-setup $(NEEDS_DEBUG) $(PYTHON)
+	$(WITH_PROGRAM) $(PYTEST) -m 'not long' $(PATHS) || test $$? = 5
 
 # Runs the stages that $(1) leads to, also past a failure, and then reports on all of them.
 define run-stages
@@ -194,16 +211,16 @@ LOGS = .build/logs/$(RUN)
 export RUN
 
 test processes units long: RUN = $@
-test: setup $(PYTHON)
+test: test-setup $(PYTHON)
 	$(call run-stages,lanes BESIDE=stage-simulation)
 
-processes: setup $(PYTHON)
+processes: test-setup $(PYTHON)
 	$(call run-stages,lanes)
 
 units: test-build $(PYTHON)
 	$(call run-stages,--jobs $(LANES) $(UNIT_STAGES:%=stage-%) IS_BUILT=1)
 
-long: setup $(PYTHON)
+long: test-setup $(PYTHON)
 	@$(PYTHON) -B tools/test/long.py $(LOGS) $(MINUTES:%=--minutes %) --stages $(LONG_STAGES) --make $(SUBMAKE) MINUTES=
 
 # Lanes are processes, because these tests block their threads. The simulator gets one more: it knows no real time, and
@@ -286,13 +303,13 @@ slow-backups: PATHS = Tests/Backups
 slow-postgres: PATHS = Tests/Postgres
 slow-mounts: PATHS = Tests/Mounts
 slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Mounts
-$(SLOW_STAGES): setup $(NEEDS_FAST) $(PYTHON)
+$(SLOW_STAGES): test-setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh frameworks
 	$(FAST_PYTEST) -m long $(PATHS)
 
 # Debian's PostgreSQL has no failover slots, and nothing to upgrade to. PostgreSQL's user has to reach the programs.
 NEWER := $(or $(NEWER_POSTGRES),$(abspath .build/postgres/bin))
-newer-postgres: setup $(NEEDS_FAST) $(PYTHON)
+newer-postgres: test-setup $(NEEDS_FAST) $(PYTHON)
 	@test -n '$(NEWER_POSTGRES)' -o -x '$(NEWER)/postgres' || micromamba create -qy -p '$(NEWER:/bin=)' -c conda-forge postgresql=18
 	NEWER_POSTGRES='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_upgrade.py Tests/Backups/test_restore_faults.py -k 'upgrade or newer'
 	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_streams.py
@@ -347,14 +364,14 @@ rot: $(NEEDS_FAST)
 	@timeout 1200 '$(FAST_PROGRAM)' drill rot --rounds 50
 	@timeout 1200 '$(FAST_PROGRAM)' drill rot --rounds 50 --mode sectors
 
-console: setup $(NEEDS_DEBUG) $(PYTHON)
+console: test-setup $(NEEDS_DEBUG) $(PYTHON)
 	$(WITH_PROGRAM) $(PYTEST) Tests/Console
 
 drill: $(NEEDS_FAST)
 	'$(FAST_PROGRAM)' drill run smoke --report .build/drill.html
 
 # In a directory of its own, so that no other target picks up the broken binary. A timeout is no conviction.
-drill-broken: setup
+drill-broken: test-setup
 	PLANT_EARLY_REPLY=1 $(DEBUG_BUILD) --scratch-path .build/broken --product kintsugi
 	for seed in $$(seq 10); do \
 		.build/broken/debug/kintsugi drill run smoke --seed $$seed > .build/broken/verdict; \
@@ -369,12 +386,12 @@ kills-%: $(NEEDS_FAST)
 alter: $(NEEDS_FAST)
 	@Benchmarks/alter.py --kintsugi '$(FAST_PROGRAM)'
 
-postgres: setup $(NEEDS_DEBUG) $(PYTHON)
+postgres: test-setup $(NEEDS_DEBUG) $(PYTHON)
 	$(WITH_PROGRAM) $(PYTEST) Tests/Postgres
 
 POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(FAST_PROGRAM)'
 postgres-soak: $(STRATEGIES:%=postgres-soak-%)
-postgres-soak-%: setup $(NEEDS_FAST) $(PYTHON)
+postgres-soak-%: test-setup $(NEEDS_FAST) $(PYTHON)
 	$(POSTGRES_SOAK) --strategy $* --faults kill
 	$(POSTGRES_SOAK) --strategy $*
 
@@ -384,7 +401,7 @@ eviction: $(NEEDS_FAST) $(PYTHON)
 			--max-memory $(or $(MIB),128) $(if $(PORT),--base-port $(PORT)) || exit; \
 	done
 
-upgrade: setup $(if $(TO),,$(NEEDS_FAST)) $(PYTHON)
+upgrade: test-setup $(if $(TO),,$(NEEDS_FAST)) $(PYTHON)
 	$(if $(FROM),,$(error Name the old release: make upgrade FROM=COMMIT))
 	$(HARNESS) tools/upgrade/rolling.py --from '$(FROM)' --kintsugi '$(or $(TO),$(FAST_PROGRAM))'
 
@@ -407,22 +424,22 @@ bars: $(NEEDS_FAST)
 
 # Every pair of a kind and a fault, and at least MINUTES, for each strategy. Needs root, for namespaces and mounts.
 soak: $(STRATEGIES:%=soak-%)
-soak-%: setup $(NEEDS_FAST) $(PYTHON)
+soak-%: test-setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --all-pairs --minutes $(or $(MINUTES),0)
 
 # Short faults under a light load, so that `make -j3 ledger-soak` can run the strategies side by side.
 LEDGER_FAULTS := cut-off deaf mute no-tcp no-large-packets broken-link freeze kill kill-two kill-all restart drain power-cut \
 	new-disk full-disk frozen-disk hung-backends
 ledger-soak: $(STRATEGIES:%=ledger-soak-%)
-ledger-soak-%: setup $(NEEDS_FAST) $(PYTHON)
+ledger-soak-%: test-setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/soak.py --kintsugi '$(FAST_PROGRAM)' --strategy $* --count $(or $(COUNT),100) \
 		--plain --seconds 2 4 --long-seconds 6 8 --load 0.5 --poll 10 \
 		--kinds cache database postgres small-objects --faults $(LEDGER_FAULTS)
 
-leases: setup $(NEEDS_FAST) $(PYTHON)
+leases: test-setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/leases.py --kintsugi '$(FAST_PROGRAM)'
 
-pauses: setup $(NEEDS_FAST) $(PYTHON)
+pauses: test-setup $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) tools/soak/pauses.py --kintsugi '$(FAST_PROGRAM)'
 
 zones: $(NEEDS_FAST) $(PYTHON)

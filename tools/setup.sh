@@ -1,8 +1,13 @@
 #!/bin/bash
-# Installs, quietly, what is missing of the system: `setup.sh build` what the program is built with, `setup.sh` also what
-# tests and measurements need, `setup.sh python` also what a virtual environment needs, `setup.sh clients` also the
-# client libraries of `make clients`, `setup.sh apps` also those of `make apps`, `setup.sh frameworks` also Django and Rails,
-# `setup.sh package` also the packaging tools.
+# `setup.sh PURPOSE` quietly installs the missing libraries of the build, and the missing packages for that purpose:
+#   build        nothing more
+#   tutorial     the clients that the README and the tutorial use
+#   tests        those clients, and the servers and tools that tests and measurements start; this is the default
+#   python       what a virtual environment needs
+#   clients      the client libraries of `make clients`
+#   apps         the frameworks of `make apps`
+#   frameworks   Django and Rails
+#   package      the packaging tools
 set -euo pipefail
 missing=()
 root=()
@@ -13,6 +18,13 @@ need() {
     [ "$(dpkg-query -Wf '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
   done
 }
+# Each argument is PROGRAM:PACKAGE.
+need_programs() {
+  for pair; do
+    PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
+  done
+}
+tutorial_programs=(redis-cli:redis-tools psql:postgresql-client curl:curl openssl:openssl)
 # Headers and archives that are linked in.
 for pair in openssl/evp.h:libssl-dev lua5.1/lua.h:liblua5.1-0-dev lua5.1/lua-cjson.h:lua-cjson-dev \
   sqlite3.h:libsqlite3-dev pcre2.h:libpcre2-dev protobuf-c/protobuf-c.h:libprotobuf-c-dev \
@@ -49,13 +61,12 @@ elif [ "${1:-}" = apps ]; then
   need python3-venv ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-{cache,queue,redis}
 elif [ "${1:-}" = frameworks ]; then
   need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
+elif [ "${1:-}" = tutorial ]; then
+  need_programs "${tutorial_programs[@]}"
 elif [ "${1:-}" != build ]; then
-  for pair in redis-server:redis-server redis-cli:redis-tools stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables curl:curl \
-    psql:postgresql-client sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils openssl:openssl \
-    chromium-headless-shell:chromium-headless-shell promtool:prometheus haproxy:haproxy pgrep:procps \
-    dpkg-shlibdeps:dpkg-dev keepalived:keepalived; do
-    PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
-  done
+  need_programs "${tutorial_programs[@]}" redis-server:redis-server stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables \
+    sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils chromium-headless-shell:chromium-headless-shell \
+    promtool:prometheus haproxy:haproxy pgrep:procps dpkg-shlibdeps:dpkg-dev keepalived:keepalived
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
   # They read what `kintsugi connect` prints.
   need ruby-activerecord ruby-pg

@@ -68,7 +68,7 @@ enum Program {
         try Self.run(Self.kintsugi, arguments, environment: environment, seconds: seconds)
     }
 
-    /// The system's own, which has the client library from the system's packages (`make setup`).
+    /// The system's own, which has the client library from the system's packages (`make test-setup`).
     static let python = "/usr/bin/python3"
 
     /// A request to a node's S3 port, by curl, which signs by itself.
