@@ -29,6 +29,12 @@ import Testing
         #expect(object["commit"] is String)
     }
 
+    @Test func aDrawnRunKeepsWhatItsSeedNames() throws {
+        let outcome = try self.simulate("--draw", "--seed", "1+archive=failing+ticks=20", "--runs", "1")
+        #expect(outcome.code == 0, "\(outcome.errors)")
+        #expect(try self.object(outcome)["verdict"] as? String == "held")
+    }
+
     /// The order in which a process's hash tables are walked must not show.
     @Test func equalSeedsGiveEqualTracesInEveryProcess() throws {
         var hashes: Set<String> = []
@@ -81,6 +87,7 @@ import Testing
     @Test(arguments: [
         ["--seed", "x"], ["--nodes", "9"], ["--ticks", "0"], ["--faults", "rain"], ["--workload", "all"],
         ["--planted", "nothing"], ["--runs", "0"], ["--jobs", "0"], ["--colour", "red"],
+        ["--draw", "--seed", "1+planted=reads-locally"],
     ]) func usage(arguments: [String]) throws {
         #expect(try Program.run(Program.kintsugi, ["simulate"] + arguments).code == 64)
     }

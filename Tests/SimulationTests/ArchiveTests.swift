@@ -31,7 +31,9 @@ import Testing
 
     @Test(arguments: ArchiveScenario.allCases) func drawnRunsHold(scenario: ArchiveScenario) throws {
         for seed in Sweep.isWhole ? UInt64(9000)..<9100 : 9000..<9002 {
-            _ = try World.run(SimulationOptions(token: "\(seed)+archive=\(scenario.rawValue)").drawing())
+            let token = "\(seed)+archive=\(scenario.rawValue)"
+            let options = try SimulationOptions(token: token).drawing(SimulationOptions.Drawn.left(by: token))
+            #expect(try World.run(options).archive != nil)
         }
     }
 
@@ -52,6 +54,8 @@ import Testing
         "9034+strategy=primary-backup+workload=writes+faults=rot+archive=promoted",
         // The first report passed an entry that was not agreed yet, in the catalog and in a space.
         "173+archive=healthy", "249+strategy=primary-backup+archive=healthy",
+        // Each snapshot of a large cache took longer than the time between two, so the replicas skipped different ones.
+        "1799080000058+nodes=4+strategy=in-sync+ticks=400+workload=scaled+faults=lasting+archive=healthy",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try self.run(token)
     }

@@ -23,6 +23,20 @@ struct CampaignTests {
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }
 
+    @Test func everyArchiveComesWithEveryStrategy() {
+        let runs = (UInt64(0)..<400).map { SimulationOptions(seed: $0).drawing() }
+        for strategy in Strategy.allCases {
+            let archives = Set(runs.filter { $0.strategy == strategy }.map(\.archive))
+            #expect(archives == Set(ArchiveScenario.allCases + [nil]))
+        }
+    }
+
+    @Test func aTokenLeavesOnlyItsOtherOptionsToBeDrawn() {
+        #expect(SimulationOptions.Drawn.left(by: "7") == SimulationOptions.Drawn.allCases)
+        let left = SimulationOptions.Drawn.left(by: "7+nodes=3+archive=failing+reads=lease")
+        #expect(left == [.strategy, .workload, .faults, .ticks])
+    }
+
     @Test func givenOptionsAreNotDrawn() throws {
         let runs = try (0..<20).map {
             try SimulationOptions(token: "\($0)+strategy=in-sync").drawing([.workload, .faults])

@@ -2,9 +2,14 @@ import Replication
 
 /// The default campaign: each run has a workload, a strategy and a set of faults that follow from its seed.
 extension SimulationOptions {
-    /// An option that a campaign draws for each run.
-    package enum Drawn: CaseIterable, Sendable {
-        case nodes, strategy, workload, faults, ticks, reads
+    /// An option that a campaign draws for each run, by its name in a run's token.
+    package enum Drawn: String, CaseIterable, Sendable {
+        case nodes, strategy, workload, faults, ticks, reads, archive
+
+        /// The options that the token does not set, and so leaves to be drawn.
+        package static func left(by token: String) -> [Drawn] {
+            Self.allCases.filter { !token.contains("+\($0.rawValue)=") }
+        }
     }
 
     /// Sets of faults, with the ticks that each needs to take effect. With those that the workload `files` adds they
@@ -22,7 +27,8 @@ extension SimulationOptions {
         return part.utf8.reduce(into: Random(seed: start)) { $0 = Random(seed: $0.next() ^ UInt64($1)) }
     }
 
-    /// These options with the given ones drawn from the seed. Each kind of space has a third of the runs.
+    /// These options with the given ones drawn from the seed. Each kind of space has a third of the runs,
+    /// and a quarter of the runs have an archive.
     package func drawing(_ drawn: [Drawn] = Drawn.allCases) -> SimulationOptions {
         var random = Random(seed: self.seed ^ 0x6361_6d70_6169_676e)
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
@@ -47,8 +53,10 @@ extension SimulationOptions {
         {
             (workload, faults) = (workload == .files ? .scaledFiles : .scaledDatabase, (.lasting, 400))
         }
+        let archive = random.chance(1, in: 4) ? pick(ArchiveScenario.allCases) : nil
 
         var options = self
+        if drawn.contains(.archive) { options.archive = archive }
         if drawn.contains(.reads) { options.reads = reads }
         if drawn.contains(.nodes) { options.nodes = nodes }
         if drawn.contains(.strategy) { options.strategy = strategy }

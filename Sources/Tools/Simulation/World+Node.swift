@@ -56,7 +56,7 @@ extension World {
         node.expected = [journal.durable]
         node.journal = journal
         node.snapshots = SimulatedSnapshots(disk: node.disk, hashKey: HashKey(self.cluster), bug: self.options.bug)
-        node.snapshots!.readsFullPieces = self.trial != nil
+        node.snapshots!.readsFullPieces = self.trial != nil || self.options.workload.drawsSizes
         node.isRetryArmed = false
         node.isSnapshotBusy = false
         node.isStopping = false
@@ -119,7 +119,9 @@ extension World {
         configuration.journalBytes = max(0, found.segments.count - 1) * SimulatedJournal.segmentBytes
         configuration.checkpointInterval = .milliseconds(1500)
         configuration.comparisonInterval = .seconds(4)
-        configuration.snapshotBlockBytes = 1 << 10
+        // A small state needs small blocks to be written in several steps. Each block costs the simulated disk about a
+        // millisecond, so a state of a real size keeps the real blocks, or its snapshot would take half a minute.
+        if !self.options.workload.drawsSizes { configuration.snapshotBlockBytes = 1 << 10 }
         var detector = FailureDetector.Options()
         detector.sickAfter = self.sickAfter
         var groups = Dictionary(uniqueKeysWithValues: found.groups.map { ($0.group, $0) })

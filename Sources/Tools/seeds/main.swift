@@ -5,7 +5,7 @@ import Simulation
 
 // `seeds WORD [RUNS]`: for whoever changes a core and does not want to wait for the whole program, whose `kintsugi simulate` can do
 // more. One run that fails tells its story; of several each has a line. `--draw` draws each run's options from its seed,
-// but keeps `+reads=lease`. `--marks` prints the coverage marks of each run.
+// apart from those that WORD sets. `--marks` prints the coverage marks of each run.
 
 let draws = CommandLine.arguments.contains("--draw")
 let printsMarks = CommandLine.arguments.contains("--marks")
@@ -16,7 +16,7 @@ else {
     print("usage: seeds [--draw] [--marks] WORD [RUNS], as in: seeds 0+nodes=5+faults=rot 200")
     exit(64)
 }
-let drawn = SimulationOptions.Drawn.allCases.filter { $0 != .reads || options.reads == .quorum }
+let drawn = SimulationOptions.Drawn.left(by: words[1])
 // A campaign of this length must reach every mark but those that need aimed runs.
 let wholeCampaign: UInt = 3000
 let aimed: Set<CoverageMark> = [
@@ -25,7 +25,7 @@ let aimed: Set<CoverageMark> = [
     .tailDamaged, .streamEndsUnderConsensus, .versionFromLog,
 ]
 var missed =
-    draws && options.reads == .quorum && runs >= wholeCampaign
+    draws && drawn == SimulationOptions.Drawn.allCases && runs >= wholeCampaign
     ? CoverageMark.allCases.filter { !aimed.contains($0) } : []
 var failed = 0
 var traceHash: UInt64 = 0

@@ -56,8 +56,8 @@ struct SimulateCommand: ParsableCommand {
         Int?
     @Flag(
         help: """
-            Draw each run's nodes, strategy, reads, workload and faults from its seed, except those that are given. This \
-            is the default unless --seed, --strategy, --workload, --faults or --planted is given.
+            Draw each run's nodes, strategy, reads, workload, faults and archive from its seed, except those that are \
+            given. This is the default unless --seed, --strategy, --workload, --faults or --planted is given.
             """)
     var draw = false
     @Flag(
@@ -80,7 +80,7 @@ struct SimulateCommand: ParsableCommand {
         let jobs = self.jobs ?? max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN))))
         guard (1...256).contains(jobs) else { throw CommandFailure.usage("--jobs \(jobs): 1 to 256.") }
         let campaign = try Campaign(
-            options, drawing: try self.drawn(), runs: runs, jobs: min(jobs, runs), goesOn: self.keepGoing,
+            options, drawing: try self.drawn(for: options), runs: runs, jobs: min(jobs, runs), goesOn: self.keepGoing,
             shrinks: !self.noShrink)
         let result = try campaign.run()
         if self.json {
@@ -109,17 +109,26 @@ struct SimulateCommand: ParsableCommand {
         }
     }
 
-    private func drawn() throws -> [SimulationOptions.Drawn] {
+    private func drawn(for options: SimulationOptions) throws -> [SimulationOptions.Drawn] {
         let choices = [self.seed, self.strategy, self.workload, self.faults, self.planted]
         guard self.draw || choices.allSatisfy({ $0 == nil }) else { return [] }
-        guard self.planted == nil, self.seed.map({ UInt64($0) != nil }) ?? true else {
-            throw CommandFailure.usage("--draw takes a plain number as --seed, and no --planted.")
+        guard options.bug == nil else {
+            throw CommandFailure.usage("--draw takes no planted bug, because each bug has its own faults and workload.")
         }
-        let given: [(SimulationOptions.Drawn, String?)] = [
-            (.nodes, self.nodes), (.strategy, self.strategy), (.workload, self.workload), (.faults, self.faults),
-            (.ticks, self.ticks), (.reads, self.reads),
-        ]
-        return given.filter { $0.1 == nil }.map(\.0)
+        return SimulationOptions.Drawn.left(by: self.seed ?? "").filter { self.flag(for: $0) == nil }
+    }
+
+    /// The value of the flag that sets the option, if that flag is given.
+    private func flag(for option: SimulationOptions.Drawn) -> String? {
+        switch option {
+        case .nodes: self.nodes
+        case .strategy: self.strategy
+        case .workload: self.workload
+        case .faults: self.faults
+        case .ticks: self.ticks
+        case .reads: self.reads
+        case .archive: nil
+        }
     }
 
     // MARK: Lists
