@@ -316,7 +316,9 @@ import Testing
         _ = try socket.replies(to: encode([Array("SET".utf8), Array("page".utf8), page]), count: 1)
         let pair =
             encode([Array("GET".utf8), Array("page".utf8)]) + encode([Array("SET".utf8), Array("k".utf8), page])
-        try socket.pushAll(Array(repeatElement(pair, count: 600).joined()))
+        var pipeline: [UInt8] = []
+        for _ in 0..<600 { pipeline += pair }
+        try socket.pushAll(pipeline)
         #expect(try socket.replies(to: [], count: 1200).count == 1200)
     }
 

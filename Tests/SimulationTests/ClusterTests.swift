@@ -128,6 +128,9 @@ import Testing
 
     // MARK: The checks find what they are there for
 
+    /// A failure repeats by the same mechanism for every bug, so only the whole sweep repeats them all.
+    private static let repeatedBugs = Sweep(PlantedBug.allCases.indices).map { PlantedBug.allCases[Int($0)] }
+
     /// Each bug is planted in the shell around correct cores. The one that ends the process is a process test's.
     @Test(arguments: PlantedBug.allCases.filter { $0 != .breaksInvariant })
     func aPlantedBugIsFound(
@@ -145,6 +148,7 @@ import Testing
         #expect(failure.trace.isEmpty == false)
         // The failure names the run, and the run gives it again.
         let options = try SimulationOptions(token: failure.token)
+        guard Sweep.isWhole || Self.repeatedBugs.contains(bug) else { return }
         let again = #expect(throws: SimulationFailure.self) { try World.run(options) }
         #expect(again?.step == failure.step)
         #expect(again?.detail == failure.detail)

@@ -235,7 +235,7 @@ import Testing
     /// are there, on all nodes alike.
     ///
     /// Who is cut off hears no outcome of a change that takes effect later: in the end the register says who belongs.
-    @Test(arguments: 1...20 as ClosedRange<UInt64>) func drawnChanges(seed: UInt64) {
+    @Test(arguments: Array(Sweep(1...20))) func drawnChanges(seed: UInt64) {
         var random = Random(seed: seed)
         let cluster = CoreCluster(3, seed: seed)
         cluster.reach = [Set(1...9)]

@@ -27,7 +27,8 @@ struct SlownessTests {
 
     /// Ten minutes in the whole sweep.
     @Test(arguments: Strategy.allCases) func equallySlowDisksMoveNothing(strategy: Strategy) throws {
-        try self.expectTrials(Sweep(0..<8), strategy, "faults=all-disks-slow+ticks=\(Sweep.isWhole ? 31200 : 3000)")
+        let seeds: Range<UInt64> = Sweep.isWhole ? 0..<8 : 7..<8
+        try self.expectTrials(seeds, strategy, "faults=all-disks-slow+ticks=\(Sweep.isWhole ? 31200 : 3000)")
     }
 
     @Test(arguments: Strategy.allCases) func slownessMixesWithOtherFaults(strategy: Strategy) throws {

@@ -7,19 +7,37 @@ struct TrapTests {
         try seeds.map { try World.run(SimulationOptions(token: "\($0)+\(options)")).traps }
     }
 
+    /// Runs the seeds until each of the outcomes has occurred, and fails if one never does. The whole sweep runs all seeds.
+    private static func run(
+        _ options: String, seeds: Range<UInt64>, expecting outcomes: [String: (TrapReport) -> Bool]
+    ) throws -> [TrapReport] {
+        var reports: [TrapReport] = []
+        var missing = outcomes
+        for seed in seeds where Sweep.isWhole || !missing.isEmpty {
+            let report = try World.run(SimulationOptions(token: "\(seed)+\(options)")).traps
+            reports.append(report)
+            missing = missing.filter { !$0.value(report) }
+        }
+        #expect(missing.keys.sorted() == [], "no run of \(options) had these outcomes")
+        return reports
+    }
+
     /// The schedule's fourth trap comes when the cluster is founded, and every node has its first read index.
     @Test(arguments: Strategy.allCases, [Workload.writes, .database, .files])
     func oneTrappingCommandNeedsNoOperator(strategy: Strategy, workload: Workload) throws {
         let options = "strategy=\(strategy.name)+workload=\(workload.rawValue)+faults=trap,every=500+keep=3+ticks=200"
-        let reports = try Self.run(options, seeds: 0..<(workload == .writes ? 16 : 8))
-        #expect(reports.contains { $0.skips == 1 }, "it trapped on all replicas")
-        #expect(reports.contains { $0.halts > 0 && $0.skips == 0 }, "it trapped on some")
+        let reports = try Self.run(
+            options, seeds: 0..<(workload == .writes ? 16 : 8),
+            expecting: [
+                "it trapped on all replicas": { $0.skips == 1 },
+                "it trapped on some": { $0.halts > 0 && $0.skips == 0 },
+            ])
         #expect(reports.allSatisfy { $0.lossesAccepted + $0.upgrades == 0 })
     }
 
     @Test(arguments: Strategy.allCases) func theArchiveReplaysASkip(strategy: Strategy) throws {
         let options = "strategy=\(strategy.name)+workload=quiet+archive=healthy+faults=trap,every=500+keep=3+ticks=200"
-        #expect(try Self.run(options, seeds: 0..<8).contains { $0.skips == 1 })
+        _ = try Self.run(options, seeds: 0..<8, expecting: ["the command was skipped": { $0.skips == 1 }])
     }
 
     @Test(arguments: [
@@ -32,9 +50,8 @@ struct TrapTests {
 
     @Test(arguments: Strategy.allCases) func anAnsweredCommandIsSkippedOnlyByAnOperator(strategy: Strategy) throws {
         let options = "strategy=\(strategy.name)+workload=quiet+faults=latent-trap,every=700+keep=1+ticks=350"
-        let reports = try Self.run(options, seeds: 0..<16)
+        let reports = try Self.run(options, seeds: 0..<16, expecting: ["the loss was accepted": { $0.skips == 1 }])
         #expect(reports.allSatisfy { $0.skips <= $0.lossesAccepted })
-        #expect(reports.contains { $0.skips == 1 }, "the loss was accepted")
         #expect(
             try reaches(from: "0+" + options, within: 1000) { $0.traps.upgrades > 0 && $0.traps.skips == 0 },
             "another release ran it")

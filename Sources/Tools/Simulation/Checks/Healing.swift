@@ -40,7 +40,7 @@ final class Healing: WorldPart {
         }
         let timeForRoom = self.world.ballast?.timeForRoom ?? 0
         let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
-        // Simulated snapshots are written in small blocks, so each round of them takes seconds at these sizes.
+        // Copies and chunks of these sizes take seconds each.
         let timeForBytes: Nanoseconds = self.options.workload.drawsSizes ? .seconds(40) : 0
         guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive + timeForBytes else {
             if let ballast = self.world.ballast, self.phase != .recovering, ballast.isUnfinished {
@@ -102,9 +102,11 @@ final class Healing: WorldPart {
                 "right states",
                 self.present.allSatisfy { !self.faults.stateFlips.isWrong($0) && $0.core?.health.isReady ?? false }
             ),
-            ("nothing rotten", self.world.scrubber.isClean),
         ])
-        return ofGroups + ofLoads + others
+        let lacks = ofGroups + ofLoads + others
+        // The last demand reads every file of every node, so it waits until all others are met.
+        guard lacks.isEmpty else { return lacks }
+        return lacking([("nothing rotten", self.world.scrubber.isClean)])
     }
 
     /// For a failure of progress: who is where.
