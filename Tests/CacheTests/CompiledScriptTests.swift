@@ -1,6 +1,7 @@
-import Cache
 import Replication
 import Testing
+
+@testable import Cache
 
 /// A node keeps texts that it has compiled lately. Which ones is its own affair: what a script comes to is always the same.
 @Suite struct CompiledScriptTests {
@@ -16,6 +17,8 @@ import Testing
     ])
     func aScriptIsTheSameWhetherItsTextWasCompiledBefore(script: String) {
         let machine = CacheMachine.small()
+        // Only there can a script catch a lack of memory, and tell where that was.
+        machine.isBeforeVersion10 = script.contains("pcall")
         let first = machine.write("eval", script, "0", index: 1)
         #expect(!first.hasPrefix("-"))
         #expect(machine.write("eval", script, "0", index: 2) == first)

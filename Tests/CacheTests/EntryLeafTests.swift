@@ -67,7 +67,6 @@ import Testing
         var writer = Writer(random: Random(seed: seed))
         var kept: (tree: PackedTree, elements: [[UInt8]])?
         for step in 0..<1200 {
-            nodes.index += 1
             switch writer.random.below(20) {
             case 0..<14:
                 let before = writer.last
@@ -108,7 +107,7 @@ import Testing
                 #expect(self.elements(of: stream.first) == model.map { $0.key + $0.value }, "seed \(seed) step \(step)")
             }
             if step % 400 == 100 {
-                nodes.beginCheckpoint(at: nodes.index)
+                nodes.beginCheckpoint()
                 kept = (stream.first, model.map { $0.key + $0.value })
             }
             if step % 400 == 350, let old = kept {

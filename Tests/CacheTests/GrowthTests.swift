@@ -1,6 +1,7 @@
-import Cache
 import Replication
 import Testing
+
+@testable import Cache
 
 /// A command is charged what it makes of the state.
 @Suite struct GrowthTests {
@@ -32,8 +33,9 @@ import Testing
     }
 
     /// What a transaction makes itself is copied by it.
-    @Test func transactionsAreChargedAsTheyGo() {
+    @Test(arguments: [true, false]) func transactionsAreChargedAsTheyGo(isBeforeVersion10: Bool) {
         let machine = CacheMachine.small()
+        machine.isBeforeVersion10 = isBeforeVersion10
         machine.contentLimit = 3_000_000
         var arguments: [[UInt8]] = [
             [0, 0, 0, 0], CommandCoding.encode(.setrange, [bytes("a"), bytes("999999"), bytes("x")]),
@@ -44,8 +46,14 @@ import Testing
             machine.apply($0, index: 1, reply: &reply)
         }
         let text = String(decoding: reply.bytes, as: UTF8.self)
-        #expect(text == "*6\r\n:1000000\r\n:1\r\n" + String(repeating: Self.refusal, count: 4))
-        #expect(machine.contentBytes < 3_000_000)
+        if isBeforeVersion10 {
+            #expect(text == "*6\r\n:1000000\r\n:1\r\n" + String(repeating: Self.refusal, count: 4))
+            #expect(machine.contentBytes < 3_000_000)
+        } else {
+            #expect(text == "-EXECABORT Transaction discarded because of: " + Self.refusal.dropFirst())
+            #expect(machine.count == 0)
+            machine.write("setrange", "a", "1999999", "x", index: 1)
+        }
         // One that is known to be too large does nothing at all.
         arguments = [[0, 0, 0, 0]]
         for key in 0..<2 {

@@ -1,6 +1,7 @@
-import Cache
 import Replication
 import Testing
+
+@testable import Cache
 
 /// Commands that pause do and answer what they would have at once.
 @Suite struct LongCommandTests {
@@ -172,10 +173,11 @@ import Testing
         #expect(machine.ask("get", "none") == "_\r\n")
     }
 
-    /// Replies that would be too much are left out, on every replica alike; and a write that answers with what it takes then
-    /// takes nothing.
+    /// Before version 10, replies that would be too much are left out, on every replica alike; and a write that answers with
+    /// what it takes then takes nothing.
     @Test func aTransactionsRepliesHaveALimit() {
         let machine = self.filled()
+        machine.isBeforeVersion10 = true
         var arguments: [[UInt8]] = [[0, 0, 0, 0]]
         for number in 0..<8 { arguments.append(CommandCoding.encode(.get, [bytes("large\(number % 4)")])) }
         arguments.append(CommandCoding.encode(.getdel, [bytes("large0")]))

@@ -28,7 +28,6 @@ import Testing
     func positionsAreThoseOfAnArray(seed: UInt64) {
         var pair = Pair(random: Random(seed: seed))
         for step in 0..<4000 {
-            pair.nodes.index += 1
             let count = pair.model.count
             let position = [0, count, Int(pair.random.below(UInt64(count + 1)))][Int(pair.random.below(3))]
             let element = (key: pair.blob(), value: pair.blob())
@@ -75,7 +74,6 @@ import Testing
         var kept: (tree: PackedTree, elements: [([UInt8], [UInt8])])?
         let empty = pair.nodes
         for step in 0..<1500 {
-            pair.nodes.index += 1
             let key = Array("\(pair.random.below(600))".utf8) + (pair.random.chance(1, in: 5) ? [0, 0] : [])
             let value = pair.blob()
             let at = pair.model.firstIndex { !$0.key.lexicographicallyPrecedes(key) } ?? pair.model.count
@@ -91,7 +89,7 @@ import Testing
                 if isThere { pair.model[at] = (key, value) } else { pair.model.insert((key, value), at: at) }
             }
             if step % 500 == 100 {
-                pair.nodes.beginCheckpoint(at: pair.nodes.index)
+                pair.nodes.beginCheckpoint()
                 kept = (pair.tree, pair.model.map { ($0.key, $0.value) })
             }
             if step % 500 == 400, let old = kept {

@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The restored replica has smaller tables and other leaves. Some calls take several slices.
-    @Test func aRestoredReplicaChargesTheSame() throws {
+    @Test(arguments: [UInt16(9), 10]) func aRestoredReplicaChargesTheSame(version: UInt16) throws {
         let old = ServedCache()
         old.run(
             Self.eval(
@@ -65,6 +65,8 @@ import Testing
                 """))
         let restored = ServedCache(try .restored(old.machine.wholeCheckpoint()))
         (restored.machine.notifies, restored.machine.tracksChanges, restored.machine.statistics) = (false, false, nil)
+        old.version = version
+        restored.version = version
         old.machine.beginCheckpoint()
         for call in [
             "'keys', '*'", "'scan', 0", "'randomkey'", "'sunionstore', 'u', 's', 's'", "'copy', 'l', 'm'",
@@ -120,10 +122,11 @@ import Testing
     }
 
     /// The replica that is always in a checkpoint has to copy the string for each command.
-    @Test(arguments: UInt64(0)..<2) func editsInPlaceEqualCopies(seed: UInt64) {
+    @Test(arguments: UInt64(0)..<2, [UInt16(9), 10]) func editsInPlaceEqualCopies(seed: UInt64, version: UInt16) {
         var grammar = CommandGrammar(seed: seed)
         let (editing, copying) = (ServedCache(), ServedCache())
         for cache in [editing, copying] {
+            cache.version = version
             cache.run(CommandCoding.encode(.setting, ["notify-keyspace-events", "AKEn"].map(bytes)))
         }
         for _ in 0..<300 {

@@ -36,8 +36,8 @@ struct LongScriptTests {
             assert other.blpop("hasty", 20)
             running = begin("EVAL", "redis.call('set', 'written', 1) while true do end", 0)
             assert said(own.script_kill).startswith("UNKILLABLE")
-            assert "what it wrote stays" in running.result(), running.result()
-            assert other.get("written") == b"1"
+            assert "was ended" in running.result(), running.result()
+            assert other.get("written") is None
             """
         let leader = try cluster.leader()
         let ports = [leader % 3 + 1, leader].map { "\(cluster.port($0))" }

@@ -84,6 +84,25 @@ import Testing
         #expect(Set(cluster.cores.values.map { "\($0.stateDigest(.default)!)" }).count == 1)
     }
 
+    /// A script passes the memory limit with the elements of one list. All replicas undo it, and again when they replay the log.
+    @Test func aScriptThatOutgrowsTheMemoryIsUndoneByAll() {
+        let cluster = CoreCluster(3)
+        for node in 1...3 as ClosedRange<UInt32> { cluster.maxMemory[node] = Int(node) << 21 }
+        cluster.start(1, 2, 3)
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3) && cluster.leaders().count == 1 })
+        // The nodes agree on their version meanwhile.
+        cluster.run(.seconds(2))
+        let script = "redis.call('set', 'begun', 1) for i = 1, 999 do redis.pcall('rpush', 'l', ARGV[1]) end"
+        let words = [self.bytes(script), self.bytes("0"), [UInt8](repeating: 1, count: 10_000)]
+        cluster.submit(.write, 1, CommandCoding.encode(.eval, words), 1)
+        #expect(cluster.run(.seconds(20)) { cluster.replies[1]?.count == 1 })
+        #expect(cluster.replies[1]!.last!.hasPrefix("-OOM "))
+        cluster.stop(2)
+        cluster.start(2)
+        #expect(cluster.run(.seconds(30)) { cluster.isReady(1, 2, 3) })
+        for node in 1...3 as ClosedRange<UInt32> { #expect(cluster.value(node, "begun") == "_\r\n") }
+    }
+
     /// A snapshot taken while a session keeps many replies has them, and a node that starts from it too.
     @Test func longSessionsAreInSnapshots() {
         let cluster = self.started()

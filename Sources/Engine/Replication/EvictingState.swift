@@ -32,10 +32,11 @@ package struct MemoryUse: Sendable {
 package protocol EvictingState: AnyObject {
     /// O(1).
     var memoryUse: MemoryUse { get }
-    /// What `Call.stateLimit` is compared with. It is the same on every replica.
-    var contentBytes: Int { get }
     /// Removed values still take memory. Each entry frees a part.
     var isFreeing: Bool { get }
+
+    /// What `Call.stateLimit` is compared with in an entry of this version. It is the same on every replica.
+    func countedBytes(inEntryOf version: UInt16) -> Int
 
     /// Chooses victims of about `bytes`, or fewer if that is too much work for one turn. Changes no replicated state.
     func chooseVictims(freeing bytes: Int, at time: WallTime) -> (decision: [UInt8], bytes: Int)

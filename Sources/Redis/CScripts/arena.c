@@ -16,11 +16,11 @@ typedef struct {
 static heap *const the_heap = (heap *)ARENA_BASE;
 
 bool arena_open(void) {
-    void *place = mmap(ARENA_BASE, ARENA_BYTES, PROT_READ | PROT_WRITE,
+    void *place = mmap(ARENA_BASE, ARENA_MOST_BYTES, PROT_READ | PROT_WRITE,
                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE, -1, 0);
     if (place == ARENA_BASE) return true;
     // An old kernel takes the address for a wish.
-    if (place != MAP_FAILED) munmap(place, ARENA_BYTES);
+    if (place != MAP_FAILED) munmap(place, ARENA_MOST_BYTES);
     return false;
 }
 
@@ -43,16 +43,16 @@ static unsigned class_of(size_t size, size_t *capacity) {
     return 33 + (power - 9) * 4 + (unsigned)quarter;
 }
 
-static void *allocate(size_t size) {
+static void *allocate(size_t size, size_t limit) {
     size_t capacity;
-    if (size > ARENA_BYTES) return NULL;
+    if (size > limit) return NULL;
     unsigned class = class_of(size, &capacity);
     void *block = the_heap->free[class];
     if (block) {
         memcpy(&the_heap->free[class], block, sizeof(void *));
         return block;
     }
-    if (capacity > (size_t)(ARENA_BASE + ARENA_BYTES - the_heap->top)) return NULL;
+    if (capacity > (size_t)(ARENA_BASE + limit - the_heap->top)) return NULL;
     block = the_heap->top;
     the_heap->top += capacity;
     return block;
@@ -65,15 +65,15 @@ static void release(void *block, size_t size) {
     the_heap->free[class] = block;
 }
 
-void *arena_resize(void *block, size_t old_size, size_t size) {
+void *arena_resize(void *block, size_t old_size, size_t size, size_t limit) {
     if (size == 0) {
         if (block && old_size > 0) release(block, old_size);
         return NULL;
     }
-    if (!block || old_size == 0) return allocate(size);
+    if (!block || old_size == 0) return allocate(size, limit);
     size_t old_capacity, capacity;
     if (class_of(old_size, &old_capacity) == class_of(size, &capacity)) return block;
-    void *new = allocate(size);
+    void *new = allocate(size, limit);
     // Lua counts on a smaller block being had.
     if (!new) return size < old_size ? block : NULL;
     memcpy(new, block, old_size < size ? old_size : size);
@@ -84,5 +84,5 @@ void *arena_resize(void *block, size_t old_size, size_t size) {
 size_t arena_used(void) { return (size_t)(the_heap->top - ARENA_BASE); }
 
 void arena_trim(void) {
-    if (arena_used() > KEPT) madvise(ARENA_BASE + KEPT, ARENA_BYTES - KEPT, MADV_DONTNEED);
+    if (arena_used() > KEPT) madvise(ARENA_BASE + KEPT, ARENA_MOST_BYTES - KEPT, MADV_DONTNEED);
 }

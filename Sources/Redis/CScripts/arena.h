@@ -4,14 +4,18 @@
 
 /// Where all scripts of this process have their memory, one after the other.
 #define ARENA_BASE ((char *)0x1000000000)
+/// What every script may use.
 #define ARENA_BYTES ((size_t)64 << 20)
+/// With what a script may get in addition, for the replies of its calls.
+#define ARENA_MOST_BYTES (2 * ARENA_BYTES)
 
 /// False where the address is taken.
 bool arena_open(void);
 /// Empty.
 void arena_clear(void);
 /// A multiple of 16, by classes of size; null where there is no room. Which address comes follows from the calls before.
-void *arena_resize(void *block, size_t old_size, size_t size);
+/// Only the arena's first `limit` bytes are used. A script's limit must never fall.
+void *arena_resize(void *block, size_t old_size, size_t size, size_t limit);
 /// Bytes from its start that are or were in use.
 size_t arena_used(void);
 /// Pages beyond go back to the system.

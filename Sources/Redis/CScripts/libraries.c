@@ -40,6 +40,7 @@ static int call(lua_State *L, int raises) {
         if (size > UINT32_MAX) return fail(L, "ERR Invalid argument", raises);
         // One string may be given thousands of times.
         if (script->rules >= KINTSUGI_SCRIPT_PORTABLE && script->output.count + size > ARENA_BYTES) {
+            lack_memory();
             return fail(L, "ERR the arguments of a script's command may have 64 MiB in all", raises);
         }
         charge((int64_t)size / 4);

@@ -126,7 +126,10 @@ void push_reply(lua_State *L, const buffer *reply, int version) {
 enum { DEEPEST = 100, VALUE_WORK = 100, VISIT_WORK = 10 };
 
 /// Tables that hold each other, or one table many times, make a reply without an end.
-static int is_full(const buffer *out) { return out->count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES; }
+static int is_full(const buffer *out) {
+    if (out->count <= KINTSUGI_SCRIPT_MOST_REPLY_BYTES) return 0;
+    return !is_undoable() || out->count > KINTSUGI_SCRIPT_MOST_UNDOABLE_REPLY_BYTES;
+}
 
 static void put_line(buffer *out, char kind, const char *text, size_t count) {
     buffer_put(out, &kind, 1);

@@ -27,7 +27,7 @@ static bool is_open;
 /// Whose bytes are in the arena; null where nobody needs them.
 static kintsugi_script *present;
 /// What every script begins with, by its rules.
-static buffer images[KINTSUGI_SCRIPT_METERED + 1];
+static buffer images[KINTSUGI_SCRIPT_UNDOABLE + 1];
 static lua_State *state;
 /// One stack is kept for the next.
 static char *spare_stack;
@@ -46,6 +46,10 @@ void did_work(int64_t work) {
     if (script->work - script->turn_began > script->turn_limit) leave(KINTSUGI_SCRIPT_PAUSED);
 }
 
+void lack_memory(void) {
+    if (running && is_undoable() && !running->only_compiles) leave(KINTSUGI_SCRIPT_NO_MEMORY);
+}
+
 void charge(int64_t work) {
     if (running->rules >= KINTSUGI_SCRIPT_PORTABLE) did_work(work);
 }
@@ -53,8 +57,11 @@ void charge(int64_t work) {
 void scratch_begin(void) { running->scratch.count = 0; }
 
 void scratch_put(lua_State *L, const void *bytes, size_t count) {
-    // Lua has no call that raises this error, but for an allocation that fails.
-    if (count > ARENA_BYTES - running->scratch.count) lua_newuserdata(L, ARENA_BYTES);
+    if (count > ARENA_BYTES - running->scratch.count) {
+        lack_memory();
+        // Lua has no call that raises this error, but for an allocation that fails.
+        lua_newuserdata(L, ARENA_BYTES);
+    }
     charge((int64_t)count / 4);
     buffer_put(&running->scratch, bytes, count);
 }
@@ -64,7 +71,9 @@ void scratch_push(lua_State *L) { lua_pushlstring(L, (const char *)running->scra
 static void *allocate(void *context, void *block, size_t old_size, size_t size) {
     (void)context;
     if (size > old_size) did_work(ALLOCATION_WORK + (int64_t)(size - old_size));
-    return arena_resize(block, old_size, size);
+    void *resized = arena_resize(block, old_size, size, ARENA_BYTES + (running ? running->extra_memory : 0));
+    if (!resized && size > 0) lack_memory();
+    return resized;
 }
 
 static void count_steps(lua_State *L, lua_Debug *where) {
@@ -135,6 +144,7 @@ static bool make_images(void) {
     renew_library_globals(state);
     keep_image(KINTSUGI_SCRIPT_REDIS_7_4);
     keep_image(KINTSUGI_SCRIPT_METERED);
+    keep_image(KINTSUGI_SCRIPT_UNDOABLE);
     return true;
 }
 
@@ -373,4 +383,8 @@ uint32_t kintsugi_script_output_count(const kintsugi_script *script) { return sc
 void kintsugi_script_answer(kintsugi_script *script, const void *bytes, size_t size) {
     script->answer.count = 0;
     buffer_put(&script->answer, bytes, size);
+    if (script->rules < KINTSUGI_SCRIPT_UNDOABLE) return;
+    // Lua's copy of a reply is larger than the reply, so the longest one would not fit into `ARENA_BYTES`.
+    size_t left = ARENA_MOST_BYTES - ARENA_BYTES - script->extra_memory;
+    script->extra_memory += size < left ? size : left;
 }

@@ -30,6 +30,8 @@ struct kintsugi_script {
     buffer answer;
     /// What a library function builds. The script owns it, as an error or the end of its work may come at any step.
     buffer scratch;
+    /// The bytes of the arena that it may use beyond `ARENA_BYTES`.
+    size_t extra_memory;
 
     int64_t work;
     int64_t turn_began;
@@ -47,10 +49,14 @@ extern _Thread_local kintsugi_script *running;
 
 static inline int is_metered(void) { return running->rules >= KINTSUGI_SCRIPT_METERED; }
 
+static inline int is_undoable(void) { return running->rules >= KINTSUGI_SCRIPT_UNDOABLE; }
+
 /// Back to the caller of `kintsugi_script_run`, and on from here with its next call.
 void leave(kintsugi_script_event event);
 /// Counts work; may pause, or end the script for good.
 void did_work(int64_t work);
+/// The script has met its limit of memory. One that can be undone ends here, because it must not catch that as an error.
+void lack_memory(void);
 /// Work that only counts under `KINTSUGI_SCRIPT_PORTABLE`.
 void charge(int64_t work);
 

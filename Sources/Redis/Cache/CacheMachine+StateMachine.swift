@@ -17,6 +17,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.isBeforeVersion7 = call.version < Feature.eviction.version
         self.isBeforeVersion8 = call.version < Feature.redis74.version
         self.isBeforeVersion9 = call.version < Feature.meteredScripts.version
+        self.isBeforeVersion10 = call.version < Feature.undoneTransactions.version
         if !self.isBeforeVersion7 { self.hasVersion7State = true }
         self.budget = call.budget
         defer {

@@ -6,7 +6,8 @@ package import Replication
 /// applies the same commands at the same indexes and times, and has the same state.
 ///
 /// Not Sendable: one owner, the core loop. A command takes O(1) expected and no allocation in steady state, unless it
-/// says otherwise.
+/// says otherwise. Fields that every write touches, and that no closure changes while they are borrowed, have no checks of
+/// exclusive access.
 package final class CacheMachine {
     let slabs = Slabs()
     /// Of values of many elements.
@@ -32,10 +33,12 @@ package final class CacheMachine {
     package private(set) var appliedIndex: LogIndex = 0
     package private(set) var countWithExpiry = 0
     /// Bytes of all records, expired ones included until they are swept: the same on every replica.
-    package private(set) var contentBytes = 0
+    @exclusivity(unchecked) package private(set) var contentBytes = 0
     /// The part of them in records with an expiry.
     private(set) var expiringBytes = 0
-    /// Bytes of contents beyond which no command may grow them: of the entry that is applied.
+    /// The weight of all records' trees, which is the same on every replica too.
+    @exclusivity(unchecked) private(set) var elementBytes = 0
+    /// No command may grow `countedBytes` beyond this. It comes with the entry that is applied.
     package var contentLimit = Int.max
     /// Nil until `digest` is first asked for, which no node does.
     var runningDigest: Hash128?
@@ -60,6 +63,8 @@ package final class CacheMachine {
     /// Such entries charge a script by the size of its data, keep only the first scripts that they see, and have the
     /// streams of Redis 7.0.
     var isBeforeVersion9 = false
+    /// Such entries keep what a transaction or script wrote before it met a limit, and do not count the elements of values.
+    @exclusivity(unchecked) var isBeforeVersion10 = false
     /// The read under way does not count as a use of its keys.
     private var isNoTouch = false
     /// For this node's clients: see `Notice`. Only where somebody takes them.
@@ -90,7 +95,7 @@ package final class CacheMachine {
     var hasVersion7State = false
     package internal(set) var evictedKeys: UInt64 = 0
     /// By shard.
-    var tombstones: [Int: Tombstones] = [:]
+    var tombstones: [Tombstones]
     var access = AccessTracking()
     var compaction: Compaction?
     /// Libraries of functions, as they were loaded: made from the state.
@@ -106,10 +111,14 @@ package final class CacheMachine {
     var checkpoint: CheckpointState?
     var restoring: RestoreState?
     /// Work (`Work`) until a long command pauses; what others do counts too. The owner sets it.
-    package var budget = Int.max
+    @exclusivity(unchecked) package var budget = Int.max
     /// A command has paused: the same one is to be given again, and nothing else.
     package private(set) var isPaused = false
     var long = LongCommand()
+    @exclusivity(unchecked) var attempt = Attempt()
+    @exclusivity(unchecked) var undo = UndoLog()
+    /// Only tests change them, because all replicas must have the same.
+    @exclusivity(unchecked) package var limits = AttemptLimits()
     var drafts = Drafts()
     var announcer = Announcer()
     var isAnnounced = false
@@ -122,6 +131,7 @@ package final class CacheMachine {
         self.slots = slots
         invariant(shardCount > 0 && shardCount & (shardCount - 1) == 0, "\(shardCount) shards")
         self.shards = Array(repeating: Shard(), count: shardCount)
+        self.tombstones = Array(repeating: Tombstones(), count: shardCount)
         self.shardCount = shardCount
         self.shardMask = UInt64(shardCount - 1)
         self.expiries = ExpiryIndex(shardCount: shardCount)
@@ -174,10 +184,7 @@ package final class CacheMachine {
     }
 
     /// What changes from now on does so with this entry.
-    func begin(_ index: LogIndex) {
-        self.appliedIndex = index
-        self.nodes.index = index
-    }
+    func begin(_ index: LogIndex) { self.appliedIndex = index }
 
     /// Answers a command that changes nothing. `clock`: this node's.
     package func read(
@@ -188,6 +195,7 @@ package final class CacheMachine {
         self.isBeforeVersion7 = false
         self.isBeforeVersion8 = false
         self.isBeforeVersion9 = false
+        self.isBeforeVersion10 = false
         self.readClock = clock
         self.needsTime = false
         self.randomBits = random
@@ -211,6 +219,7 @@ package final class CacheMachine {
         self.notices.removeAll()
         self.isPaused = false
         self.long = LongCommand()
+        self.attempt = Attempt()
     }
 
     package enum ReadOutcome: Sendable {
@@ -234,7 +243,8 @@ package final class CacheMachine {
         } else {
             self.long.start = reply.bytes.count
         }
-        let isDone = self.run(command, reply: &reply)
+        var isDone = self.undo.isClosing || self.run(command, reply: &reply)
+        if isDone, self.attempt.isUnderWay { isDone = self.endAttempt(&reply) }
         if isDone {
             if !self.long.isFresh { self.long = LongCommand() }
             self.noticeTrackedKeys()
@@ -261,7 +271,10 @@ package final class CacheMachine {
             return true
         }
         self.select(reader.database)
-        if id == .trial, self.isReading, let script = reader.next() { return self.trial(of: script, &reply) }
+        if id == .trial, self.isReading, let script = reader.next() {
+            self.beginAttempt(.script)
+            return self.trial(of: script, &reply)
+        }
         if id == .definitions, self.isReading {
             reply.bytes += self.adoption
             return true
@@ -272,18 +285,17 @@ package final class CacheMachine {
             return true
         }
         if self.long.transaction == nil, self.exceedsLimit(reader, id, size: command.count) {
-            let isExec = id == .exec
-            reply.error(
-                isExec ? "EXECABORT Transaction discarded because of: \(Self.outOfMemory)" : "\(Self.outOfMemory)")
+            reply.error((id == .exec ? Attempt.Kind.transaction : .command).reply(to: .outOfMemory))
             return true
         }
+        if let kind = Attempt.Kind(spec, commandBytes: command.count) { self.beginAttempt(kind) }
         if id == .exec {
             let start = reply.bytes.count
             // A transaction fails only before its first command. One that resumes may add nothing to its reply.
             let isResumed = self.long.transaction != nil
             let begun = self.statistics.map { _ in CommandStatistics.now } ?? 0
             guard self.execute(reader, reply: &reply) else { return false }
-            let hasFailed = !isResumed && reply.bytes[start] == 0x2d
+            let hasFailed = self.attempt.refusal != nil || !isResumed && reply.bytes[start] == 0x2d
             self.statistics?.note(.exec, nil, CommandStatistics.now &- begun, hasFailed: hasFailed)
             return true
         }
@@ -394,12 +406,13 @@ package final class CacheMachine {
         let hash = self.hash(key)
         let shard = self.shardIndex(hash)
         self.willChange(shard)
-        let size = Record.size(key: key.count, value: valueLength, hasExpiry: expiry != nil)
+        let size = Record.blockSize(key: key.count, value: valueLength, hasExpiry: expiry != nil, form: form)
         let block = self.slabs.allocate(size)
         let record = Record.initialize(
             block, key: key, valueLength: valueLength, expiry: expiry, modified: self.appliedIndex,
             accessed: AccessTime(self.time), form: form)
         fill(record.mutableValue)
+        record.weighTrees()
         if wakes, form.treeCount > 0 { self.noteReady(key) }
         if invalidates { self.noteInvalid(key, in: shard) }
         if let slot = self.shards[shard].find(key, hash: hash) {
@@ -410,15 +423,17 @@ package final class CacheMachine {
             if !keepsTrees { self.dropTrees(of: old) }
             self.forget(old, in: shard)
             self.shards[shard].replace(at: slot, record)
-            self.release(old, in: shard)
+            if self.undo.isOpen { self.undo.add(record, replacing: old, hash: hash, in: shard) }
+            self.retire(old, in: shard, withTrees: !keepsTrees)
         } else {
             if !self.events.isEmpty { self.note(nil, with: record, in: shard) }
+            if self.undo.isOpen { self.noteInsertion(of: record, hash: hash, in: shard) }
             self.insert(record, hash: hash, in: shard)
         }
         self.remember(record, hash: hash, in: shard)
     }
 
-    private func insert(_ record: Record, hash: UInt64, in shard: Int) {
+    func insert(_ record: Record, hash: UInt64, in shard: Int) {
         let capacity = self.shards[shard].capacity
         self.shards[shard].insert(record, hash: hash, rehash: self.hash)
         self.tableBytes += (self.shards[shard].capacity - capacity) * 8
@@ -472,9 +487,13 @@ package final class CacheMachine {
         self.forget(record, in: shard)
         let modified = self.long.modifiedBefore ?? record.modified
         self.noteRemoval(self.shards[shard].tag(at: slot), modified: modified, in: shard)
+        self.vacate(slot, in: shard)
+        self.retire(record, in: shard, withTrees: !keepsTrees)
+    }
+
+    func vacate(_ slot: Int, in shard: Int) {
         self.shards[shard].remove(at: slot, rehash: self.hash)
         self.databases.keys[self.area(of: shard)] -= 1
-        self.release(record, in: shard)
     }
 
     /// A shard's keys go; `withAllOthers`: on the way to all that there are going, which `endFlush` ends.
@@ -482,15 +501,16 @@ package final class CacheMachine {
         self.budget -= self.work(ofWalking: shard)
         if self.shards[shard].count > 0 {
             self.willChange(shard)
+            self.saveRemovals(of: shard)
             self.shards[shard].lastRemoval = self.appliedIndex
-            self.tombstones[shard] = nil
+            self.tombstones[shard] = Tombstones()
         }
         guard !withAllOthers else { return self.dropShard(shard) }
         for slot in 0..<self.shards[shard].capacity {
             guard let record = self.shards[shard].record(at: slot) else { continue }
             self.dropTrees(of: record)
             self.forget(record, in: shard)
-            self.release(record, in: shard)
+            self.retire(record, in: shard, withTrees: true)
         }
         self.databases.keys[self.area(of: shard)] -= self.shards[shard].count
         self.tableBytes -= self.shards[shard].capacity * 8
@@ -509,6 +529,7 @@ package final class CacheMachine {
         self.countWithExpiry = 0
         self.expiringHashes = 0
         self.contentBytes = 0
+        self.elementBytes = 0
         self.expiringBytes = 0
         self.runningDigest? = .zero
         self.drafts = Drafts()
@@ -539,6 +560,7 @@ package final class CacheMachine {
             self.noteExpiry(of: record, hash: hash, in: shard)
         }
         self.contentBytes += record.size
+        self.elementBytes += record.elementBytes
         guard self.makesDraft(record.form, valueLength: record.valueLength) else {
             return self.noteInDigest(record, in: shard, isAdded: true)
         }
@@ -561,6 +583,7 @@ package final class CacheMachine {
             self.databases.expiring[self.area(of: shard)] -= 1
         }
         self.contentBytes -= record.size
+        self.elementBytes -= record.elementBytes
         self.waiveRewriting(record)
         if !self.drafts.remove(record) { self.noteInDigest(record, in: shard, isAdded: false) }
     }
@@ -572,11 +595,13 @@ package final class CacheMachine {
     ) -> Bool {
         let hash = self.hash(key)
         guard self.shardIndex(hash) == shard, self.shards[shard].find(key, hash: hash) == nil else { return false }
-        let block = self.slabs.allocate(Record.size(key: key.count, value: value.count, hasExpiry: expiry != nil))
+        let size = Record.blockSize(key: key.count, value: value.count, hasExpiry: expiry != nil, form: form)
+        let block = self.slabs.allocate(size)
         let record = Record.initialize(
             block, key: key, valueLength: value.count, expiry: expiry, modified: modified,
             accessed: AccessTime(self.time), form: form)
         record.mutableValue.copyMemory(from: value)
+        record.weighTrees()
         self.insert(record, hash: hash, in: shard)
         self.remember(record, hash: hash, in: shard)
         return true

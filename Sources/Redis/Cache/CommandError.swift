@@ -13,6 +13,7 @@ struct CommandError: Error {
     static let noSuchKey = CommandError(Text.noSuchKey)
     static let outOfRange = CommandError("ERR value is out of range")
     static let indexOutOfRange = CommandError("ERR index out of range")
+    static let outOfMemory = CommandError("OOM command not allowed when used memory > 'maxmemory'.")
     static let mustBePositive = CommandError("ERR value is out of range, must be positive")
 }
 

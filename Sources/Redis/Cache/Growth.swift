@@ -6,8 +6,15 @@
 /// At the door the node looks at the memory it really uses; but there a key may not be there yet that an earlier command of
 /// the same pipeline makes. So the last word is at apply: by the contents, which every replica counts alike, and by the limit
 /// that stands in the entry. (What slabs and tables take depends on their history, and differs.)
+///
+/// What cannot be known before is measured afterwards, and undone. See `Attempt`.
 extension CacheMachine {
-    static let outOfMemory: StaticString = "OOM command not allowed when used memory > 'maxmemory'."
+    /// What `contentLimit` is compared with.
+    @inline(__always)
+    var countedBytes: Int { self.contentBytes + (self.isBeforeVersion10 ? 0 : self.elementBytes) }
+
+    /// By how much an evicting cache may pass its limit. The leader may have set that before there were any victims.
+    static let excessWithVictims = 4 << 20
 
     /// Bytes that the state may grow by. O(1), for a transaction O(commands).
     package func growth(by command: UnsafeRawBufferPointer) -> Int {
@@ -22,17 +29,17 @@ extension CacheMachine {
         // Where it has paused before it changed anything the answer is the same.
         guard CommandTable.spec(id).mayGrow, self.long.step == 0, self.long.phase == 0 else { return false }
         let growth = self.growth(by: reader, id, size: size)
-        let excess = self.contentBytes + growth - self.contentLimit
+        let excess = self.countedBytes + growth - self.contentLimit
         return growth > 0 && excess > 0 && (self.isBeforeVersion7 || excess > self.toleratedExcess(of: id))
     }
 
+    /// From version 10 on, only a command that follows no write is asked about, so this depends on the victims alone.
     private func toleratedExcess(of id: CommandID) -> Int {
         // A transaction was charged as a whole, and must not fail halfway. Only these commands can grow more than was known then.
         if self.long.transaction != nil, self.long.script == nil, ![.copy, .setrange, .setbit, .bitfield].contains(id) {
             return .max
         }
-        // The leader may have set the limit before there were any victims.
-        if self.hasVictims { return 4 << 20 }
+        if self.hasVictims { return Self.excessWithVictims }
         // A script that has popped a job must be able to store it elsewhere.
         return self.long.script?.hasWritten == true ? 1 << 20 : 0
     }
@@ -89,7 +96,7 @@ extension CacheMachine {
         }
     }
 
-    /// Of a string; about, of a value of many elements: one is taken to be as long as the next.
+    /// Before version 10, the elements of a value are taken to be as long as its first few.
     private func valueBytes(_ key: UnsafeRawBufferPointer) -> Int {
         let hash = self.hash(key)
         let shard = self.shardIndex(hash)
@@ -98,6 +105,7 @@ extension CacheMachine {
 
     private func valueBytes(_ record: Record) -> Int {
         guard record.form.treeCount > 0 else { return record.valueLength }
+        guard self.isBeforeVersion10 else { return record.elementBytes }
         let elements = self.aggregate(record).first
         return elements.count * elements.elementBytes
     }
@@ -126,11 +134,11 @@ extension CacheMachine {
             reply.integer(Int64(record.size + 8 + self.elementMemory(record)))
         } else if self.isWord(at: 0, "stats") {
             // Each node counts its own.
-            let used = Int64(self.isReading ? self.usedMemory : self.contentBytes)
+            let used = Int64(self.isReading ? self.usedMemory : self.countedBytes)
             let values: [(StaticString, Int64)] = [
                 ("total.allocated", used), ("keys.count", Int64(self.count)),
                 ("keys.bytes-per-key", self.count == 0 ? 0 : used / Int64(self.count)),
-                ("dataset.bytes", Int64(self.contentBytes)),
+                ("dataset.bytes", Int64(self.countedBytes)),
             ]
             reply.map(values.count)
             for (name, value) in values {

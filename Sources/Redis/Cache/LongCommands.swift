@@ -67,8 +67,7 @@ enum Work {
 extension CacheMachine {
     /// Bytes of one reply, beyond which the command is refused.
     package static let maxReplyBytes = 64 << 20
-    /// Bytes of a transaction's replies, beyond which those of its commands are left out. They are in the state until their
-    /// client has had them.
+    /// Bytes of the reply of a transaction or script that writes, or of a pop. It is in the state until its client has had it.
     package static let maxTransactionReplyBytes = 16 << 20
 
     /// How large the reply of a command that enters the log may be, as far as the state of now tells; 0 where it is small.
@@ -171,7 +170,7 @@ extension CacheMachine {
     func refuseReply(_ reply: inout ReplyBuffer) {
         self.chargeScript(Self.maxReplyBytes)
         reply.bytes.removeSubrange(self.long.start...)
-        reply.error("ERR the reply would have more than 64 MiB: ask for less at once")
+        reply.error(self.exceed(.longReply).text)
     }
 
     /// Walks over the arguments; false where it pauses.
@@ -284,7 +283,8 @@ extension CacheMachine {
             return true
         }
         let shards = self.shards(ofAll: all)
-        if self.long.phase == 0 { self.long.phase = self.holdsOnly(shards) ? 1 : 2 }
+        // The slabs cannot go as a whole while an undo log keeps records in them.
+        if self.long.phase == 0 { self.long.phase = !self.undo.isOpen && self.holdsOnly(shards) ? 1 : 2 }
         while self.long.step < shards.count {
             guard self.mayGoOn else { return false }
             self.flush(shard: shards.lowerBound + self.long.step, withAllOthers: self.long.phase == 1)

@@ -74,6 +74,8 @@ extension NodeCore {
             let isIdle =
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
             guard isIdle || group.queuedBytes >= 256 << 10 else { return }
+            // What the entry's limit counts depends on its version.
+            self.table.learnVersion(fromLogOf: group)
             guard let room = self.memory.makeRoom(in: group) else { return group.awaitsRoom = true }
             // The last entry may exceed the log's limit, so it must be small beside that.
             let maxBytes = min(OriginStream.maxBlockBytes, self.configuration.maxLogBytes / 2)
@@ -96,7 +98,6 @@ extension NodeCore {
             var payload: [UInt8] = []
             payload.reserveCapacity(size + 18)
             self.effects.marks.reach(.entryAheadOfCatalog, if: !self.system.hasState)
-            self.table.learnVersion(fromLogOf: group)
             CommandsPayload.begin(limit: room.stateLimit, version: self.table.entryVersion, in: &payload)
             var writes = 0
             for at in 0..<count {

@@ -198,10 +198,13 @@ package final class MemoryKeeper: CorePart {
 extension MemoryKeeper {
     /// Evicts if the queued writes need it. Nil if they have to wait.
     func makeRoom(in group: Group) -> WriteRoom? {
-        let unchecked = WriteRoom(stateLimit: self.configuration.maxMemory)
-        guard let state = group.evicting else { return unchecked }
+        guard let state = group.evicting else { return WriteRoom(stateLimit: self.configuration.maxMemory) }
         group.pendingMemory.applied(through: group.appliedIndex, in: group.replica.term)
         let use = state.memoryUse
+        let counted = state.countedBytes(inEntryOf: self.table.entryVersion)
+        // A stream counts for more than it takes, because it is compressed. That must not use up `max-memory`.
+        let surplus = max(0, counted - use.used)
+        let unchecked = WriteRoom(stateLimit: min(self.configuration.maxMemory, .max - surplus) + surplus)
         let isLimited = use.quota != nil || use.policy != .noEviction
         guard isLimited || self.memoryLimit < MemoryLevel.unlimited else { return unchecked }
         // A new leader does not know the size until it has applied what its predecessor left.
@@ -220,9 +223,14 @@ extension MemoryKeeper {
         let room = max(0, target - use.used) + credit - writes + self.configuration.maxOvershoot
         // If waiting would change nothing, the entry's limit refuses the commands that do not fit, alike on all replicas.
         guard next <= room || !hasVictims && writes == 0 else { return nil }
-        let isBounded = !hasVictims || use.pinned >= limit
-        return WriteRoom(
-            bytes: room, stateLimit: isBounded ? max(0, state.contentBytes + limit - use.pinned) : unchecked.stateLimit)
+        let stateLimit = max(0, counted + limit - use.pinned)
+        if !hasVictims || use.pinned >= limit { return WriteRoom(bytes: room, stateLimit: stateLimit) }
+        guard self.table.entryVersion >= Feature.undoneTransactions.version else {
+            return WriteRoom(bytes: room, stateLimit: unchecked.stateLimit)
+        }
+        // Nothing is evicted during a command, so it may add as much as the eviction of all victims would make room for.
+        let evictingLimit = stateLimit + credit + self.configuration.maxOvershoot
+        return WriteRoom(bytes: room, stateLimit: min(evictingLimit, unchecked.stateLimit))
     }
 
     /// The lowest among the connected voters.

@@ -19,6 +19,8 @@ static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 5000000000;
 
 /// A reply that has passed this size is cut short, and of no use.
 static const size_t KINTSUGI_SCRIPT_MOST_REPLY_BYTES = 16 << 20;
+/// The same under `KINTSUGI_SCRIPT_UNDOABLE`.
+static const size_t KINTSUGI_SCRIPT_MOST_UNDOABLE_REPLY_BYTES = 64 << 20;
 
 /// What a script can do, by the version of its entry. Each has all of the one before.
 typedef enum {
@@ -31,6 +33,8 @@ typedef enum {
     KINTSUGI_SCRIPT_REDIS_7_4,
     /// It is charged for what a function has done, not for the size of its arguments, and may do more.
     KINTSUGI_SCRIPT_METERED,
+    /// It cannot catch a lack of memory, has further memory for the replies of its calls, and may give a longer reply.
+    KINTSUGI_SCRIPT_UNDOABLE,
 } kintsugi_script_rules;
 
 typedef enum {
@@ -44,6 +48,8 @@ typedef enum {
     KINTSUGI_SCRIPT_PAUSED,
     /// It has done more than a script may, and is over.
     KINTSUGI_SCRIPT_ENDED,
+    /// It wants more memory than a script may have, and is over. Only under `KINTSUGI_SCRIPT_UNDOABLE`.
+    KINTSUGI_SCRIPT_NO_MEMORY,
     /// There is no room at the arena's address.
     KINTSUGI_SCRIPT_NO_ARENA,
 } kintsugi_script_event;

@@ -204,7 +204,7 @@ extension CacheMachine {
         guard count > 1 || self.long.transaction != nil, bytes > Self.maxTransactionReplyBytes else {
             return
         }
-        throw CommandError("ERR nothing was done: the reply would have more than 16 MiB; ask for less at once")
+        throw self.exceed(.longWriteReply)
     }
 
     /// Answers with elements by chance: `count` different ones, or as many as there are; where it is negative, as often as

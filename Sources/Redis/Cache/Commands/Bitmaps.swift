@@ -23,7 +23,9 @@ extension CacheMachine {
         let digits = isCounted ? UnsafeRawBufferPointer(rebasing: word.dropFirst()) : word
         guard let number = integer(digits) else { throw Self.notOffset }
         let (offset, overflow) = number.multipliedReportingOverflow(by: isCounted ? Int64(width) : 1)
-        guard !overflow, offset >= 0, offset >> 3 < Int64(Text.maxStringBytes) else { throw Self.notOffset }
+        guard !overflow, offset >= 0 else { throw Self.notOffset }
+        let length = Int(offset >> 3) + 1
+        guard length <= Text.maxStringBytes else { throw self.exceed(Self.notOffset, withStringOf: length) }
         return Int(offset)
     }
 
@@ -41,7 +43,8 @@ extension CacheMachine {
         let before = offset >> 3 < old.count && old[offset >> 3] & mask != 0
         reply.integer(before ? 1 : 0)
         guard offset >> 3 >= old.count || before != (bit == 1) else { return }
-        self.edit(key, record, length: offset >> 3 + 1) { target in
+        let byte = (offset >> 3)..<(offset >> 3) + 1
+        self.edit(key, record, length: byte.upperBound, overwriting: CollectionOfOne(byte)) { target in
             if bit == 1 { target[offset >> 3] |= mask } else { target[offset >> 3] &= ~mask }
         }
     }
@@ -274,7 +277,9 @@ extension CacheMachine {
             if new != old { Self.set(operation, to: new, in: &bytes) }
         }
         guard bytes.original.count < end || !bytes.changes.isEmpty else { return }
-        self.edit(key, record, length: end) { value in for (at, byte) in bytes.changes { value[at] = byte } }
+        self.edit(key, record, length: end, overwriting: bytes.changes.keys.lazy.map { $0..<$0 + 1 }) { value in
+            for (at, byte) in bytes.changes { value[at] = byte }
+        }
     }
 
     /// A string with zeros after its end, and changes that are not stored yet.

@@ -47,6 +47,7 @@ extension CacheMachine {
         if self.shards.count <= self.firstShard {
             let missing = self.firstShard + self.shardCount - self.shards.count
             self.shards.append(contentsOf: repeatElement(Shard(), count: missing))
+            self.tombstones.append(contentsOf: repeatElement(Tombstones(), count: missing))
         }
     }
 
@@ -130,6 +131,7 @@ extension CacheMachine {
             let other = self.database(self.arguments[1], malformed: "ERR invalid second DB index", &reply)
         else { return }
         if one != other {
+            if self.undo.isOpen { self.undo.save(self.databases) }
             let area = self.databases.area[one]
             self.databases.area[one] = self.databases.area[other]
             self.databases.area[other] = area

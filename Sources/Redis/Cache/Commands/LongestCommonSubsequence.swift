@@ -20,8 +20,10 @@ extension CacheMachine {
         }
         guard let options = self.lcsOptions(&reply) else { return true }
         let (a, b) = (records[0]?.value ?? empty, records[1]?.value ?? empty)
-        guard (a.count + 1) * (b.count + 1) <= Self.maxCells else {
-            reply.error("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
+        let cells = (a.count + 1) * (b.count + 1)
+        guard cells <= Self.maxCells else {
+            let error = CommandError("ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len")
+            reply.error(self.exceed(error, withStringOf: cells * MemoryLayout<UInt32>.size).text)
             return true
         }
         let width = b.count + 1

@@ -95,7 +95,7 @@ extension CacheMachine {
                 let value = self.value(pattern, of: element)
                 bytes += 8 + (value?.count ?? 0)
                 guard !self.exceedsReplyLimit(bytes) else {
-                    throw CommandError("ERR the values that BY or GET name would have more than 64 MiB")
+                    throw self.exceed(CommandError("ERR the values that BY or GET name would have more than 64 MiB"))
                 }
                 values.append(value)
             }

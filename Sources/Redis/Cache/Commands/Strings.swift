@@ -186,7 +186,12 @@ extension CacheMachine {
 
     /// Gives a key another expiry, or none.
     func setExpiry(of key: UnsafeRawBufferPointer, _ record: Record, to expiry: UInt64?) {
-        if let expiry, record.hasExpiry, self.changeInPlace(record, { record.replaceExpiry(with: expiry) }) { return }
+        if let expiry, record.hasExpiry {
+            let isChanged = self.changeInPlace(record, overwriting: EmptyCollection()) {
+                record.replaceExpiry(with: expiry)
+            }
+            if isChanged { return }
+        }
         self.set(key, record.value, expiry: expiry, form: record.form, keepsTrees: true)
     }
 
@@ -245,9 +250,9 @@ extension CacheMachine {
         }
         let old = record.value
         guard old.count + more.count <= Text.maxStringBytes else {
-            return reply.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+            throw self.exceed(.longString, withStringOf: old.count + more.count)
         }
-        self.edit(key, record, length: old.count + more.count) { target in
+        self.edit(key, record, length: old.count + more.count, overwriting: EmptyCollection()) { target in
             UnsafeMutableRawBufferPointer(rebasing: target[old.count...]).copyMemory(from: more)
         }
         reply.integer(Int64(old.count + more.count))
@@ -280,12 +285,12 @@ extension CacheMachine {
         let old = record?.value ?? UnsafeRawBufferPointer(start: nil, count: 0)
         guard part.count > 0 else { return reply.integer(Int64(old.count)) }
         guard offset <= Int64(Text.maxStringBytes), Int(offset) + part.count <= Text.maxStringBytes else {
-            return reply.error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+            throw self.exceed(.longString, withStringOf: Int(min(offset, .max / 2)) + part.count)
         }
         let length = max(old.count, Int(offset) + part.count)
-        self.edit(key, record, length: length) { target in
-            UnsafeMutableRawBufferPointer(rebasing: target[Int(offset)..<Int(offset) + part.count]).copyMemory(
-                from: part)
+        let range = Int(offset)..<Int(offset) + part.count
+        self.edit(key, record, length: length, overwriting: CollectionOfOne(range)) { target in
+            UnsafeMutableRawBufferPointer(rebasing: target[range]).copyMemory(from: part)
         }
         reply.integer(Int64(length))
     }

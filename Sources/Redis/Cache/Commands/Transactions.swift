@@ -106,15 +106,20 @@ extension CacheMachine {
             if !self.long.isBegun { self.long.start = reply.bytes.count }
             if var inner = CommandReader(command), let id = inner.id {
                 self.select(inner.database)
+                let spec = CommandTable.spec(id)
                 // Its growth was not all known before: a COPY of what the transaction itself has made.
                 // A FUNCTION LOAD that resumes has been admitted.
-                if self.long.script == nil, self.exceedsLimit(inner, id, size: command.count) {
-                    reply.error(Self.outOfMemory)
-                } else if self.load(&inner, CommandTable.spec(id), reply: &reply) {
+                if self.isBeforeVersion10, self.long.script == nil, self.exceedsLimit(inner, id, size: command.count) {
+                    reply.error(CommandError.outOfMemory.text)
+                } else if self.load(&inner, spec, reply: &reply) {
                     guard self.dispatch(id, reply: &reply) else { return false }
+                    if spec.kind == .write, !id.runsScript { self.noteWrite() }
                 }
             }
-            if reply.bytes.count > Self.maxTransactionReplyBytes {
+            if self.attempt.isUnderWay {
+                self.checkReply(bytes: reply.bytes.count - self.attempt.replyStart)
+                if self.attempt.refusal != nil { return true }
+            } else if reply.bytes.count > Self.maxTransactionReplyBytes {
                 reply.bytes.removeSubrange(self.long.start...)
                 reply.error("ERR done; its reply is left out")
             }

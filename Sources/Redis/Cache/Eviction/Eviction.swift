@@ -56,7 +56,9 @@ extension KeyReference {
 /// neither access data nor `usedMemory`, since both differ between replicas.
 extension CacheMachine: EvictingState {
     package var memoryUse: MemoryUse {
-        let (used, policy) = (self.usedMemory, self.eviction.policy)
+        // Other clients' writes must not be refused for memory that a paused command may yet give back.
+        let used = self.undo.isOpen ? self.attempt.usedBefore : self.usedMemory
+        let policy = self.eviction.policy
         var pinned = used
         if self.hasVictims || policy != .noEviction && self.isFreeing {
             pinned = policy.allows(hasExpiry: false) ? 0 : self.contentBytes - self.expiringBytes
@@ -65,6 +67,12 @@ extension CacheMachine: EvictingState {
     }
 
     package var isFreeing: Bool { self.nodes.hasDropped }
+
+    package func countedBytes(inEntryOf version: UInt16) -> Int {
+        guard version >= Feature.undoneTransactions.version else { return self.contentBytes }
+        // The leader compares it with `memoryUse`, so both have to describe the same moment.
+        return self.undo.isOpen ? self.attempt.countedBefore : self.contentBytes + self.elementBytes
+    }
 
     /// The same on every replica.
     var hasVictims: Bool {

@@ -102,7 +102,7 @@ extension CacheMachine {
 
     /// Assumes that all leaves of a tree are like its first.
     private func estimatedMemory(of record: Record) -> Int {
-        var bytes = Slabs.capacity(of: record.size) + (record.hasExpiry ? 8 : 0)
+        var bytes = Slabs.capacity(of: record.blockSize) + (record.hasExpiry ? 8 : 0)
         for tree in 0..<record.form.treeCount {
             guard let root = record[root: tree] else { continue }
             let leaf = root.firstLeaf

@@ -46,8 +46,10 @@ extension CacheMachine {
     }
 
     /// Changes a part of a string, which is first padded with zeros to at least `length`. `record`: the key's, if it is alive.
+    /// `change` may write only within `ranges`, and beyond the old end.
     func edit(
-        _ key: UnsafeRawBufferPointer, _ record: Record?, length: Int, _ change: (UnsafeMutableRawBufferPointer) -> Void
+        _ key: UnsafeRawBufferPointer, _ record: Record?, length: Int, overwriting ranges: some Sequence<Range<Int>>,
+        _ change: (UnsafeMutableRawBufferPointer) -> Void
     ) {
         let old = record?.value ?? .empty
         let growth = max(0, length - old.count)
@@ -55,7 +57,9 @@ extension CacheMachine {
             UnsafeMutableRawBufferPointer(rebasing: value[old.count...]).initializeMemory(as: UInt8.self, repeating: 0)
             change(value)
         }
-        if let record, record.form == .raw, self.changeInPlace(record, growth: growth, { fill(record.mutableValue) }) {
+        if let record, record.form == .raw,
+            self.changeInPlace(record, growth: growth, overwriting: ranges, { fill(record.mutableValue) })
+        {
             return
         }
         self.set(key, valueLength: old.count + growth, expiry: record?.expiry, form: .raw) { value in
@@ -65,13 +69,16 @@ extension CacheMachine {
     }
 
     /// Has the effect of `set` on a long string, without the copy. False if the record has to be replaced instead.
-    func changeInPlace(_ record: Record, growth: Int = 0, _ change: () -> Void) -> Bool {
+    func changeInPlace(
+        _ record: Record, growth: Int = 0, overwriting ranges: some Sequence<Range<Int>>, _ change: () -> Void
+    ) -> Bool {
         guard record.valueLength >= Drafts.minValueBytes, record.size + growth <= Slabs.capacity(of: record.size)
         else { return false }
         let hash = self.hash(record.key)
         let (shard, isDraft, budget) = (self.shardIndex(hash), self.drafts.contains(record), self.budget)
         self.willChange(shard)
         guard isDraft || !self.checkpointNeeds(record, in: shard) else { return false }
+        if self.undo.isOpen { self.undo.save(ranges, of: record, in: shard) }
         self.noteInvalid(record.key, in: shard)
         if !self.events.isEmpty { self.note(record, with: record, in: shard) }
         self.forget(record, in: shard)

@@ -28,6 +28,10 @@ final class ScriptRun {
     fileprivate let callerRules: CommandRules?
     fileprivate let slot: Int?
     fileprivate(set) var hasWritten = false
+    /// It has called a command that a full cache would refuse from a client.
+    fileprivate var hasAdded = false
+    /// The cache's `countedBytes` when it began, with its own text.
+    fileprivate let countedBefore: Int
     /// Where the whole command's reply begins.
     fileprivate let start: Int
     /// That its next command is on.
@@ -57,6 +61,7 @@ final class ScriptRun {
         self.callerRules = if case .library = kind { nil } else { machine.callerRules }
         self.slot = machine.declaredSlot
         self.start = machine.long.start
+        self.countedBefore = machine.countedBytes
         self.database = machine.database
         kintsugi_script_follow(pointer, Self.rules(of: machine, kind))
     }
@@ -67,7 +72,8 @@ final class ScriptRun {
         if machine.isBeforeVersion8 { return KINTSUGI_SCRIPT_PORTABLE }
         // Loading a library keeps the lower limit, as FUNCTION RESTORE cannot pause.
         if case .library = kind { return KINTSUGI_SCRIPT_REDIS_7_4 }
-        return machine.isBeforeVersion9 ? KINTSUGI_SCRIPT_REDIS_7_4 : KINTSUGI_SCRIPT_METERED
+        if machine.isBeforeVersion9 { return KINTSUGI_SCRIPT_REDIS_7_4 }
+        return machine.isBeforeVersion10 ? KINTSUGI_SCRIPT_METERED : KINTSUGI_SCRIPT_UNDOABLE
     }
 
     deinit { kintsugi_script_free(self.pointer) }
@@ -160,6 +166,8 @@ extension CacheMachine {
                 }
                 let isDone = self.charge(run) { command.withUnsafeBytes { self.runCalled($0, of: run) } }
                 guard isDone else { return false }
+                // The script gets no answer, so it cannot catch the error.
+                if let refusal = self.attempt.refusal { return self.refuse(refusal, &reply) }
                 kintsugi_script_did_work(run.pointer, Int64(run.reply.bytes.count))
                 run.command = nil
                 run.isCounted = false
@@ -183,21 +191,15 @@ extension CacheMachine {
             case KINTSUGI_SCRIPT_SHA1: run.answer(SHA1.digits(of: run.output))
             case KINTSUGI_SCRIPT_PAUSED: self.budget = min(self.budget, 0)
             case KINTSUGI_SCRIPT_DONE where self.isTrying: return Self.pass(&reply)
-            case KINTSUGI_SCRIPT_DONE:
-                let output = run.output
-                if output.count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES {
-                    reply.error("ERR done; its reply is left out")
-                } else {
-                    reply.bytes.append(contentsOf: output)
-                }
-                return true
+            case KINTSUGI_SCRIPT_DONE: return self.finish(run, &reply)
+            case KINTSUGI_SCRIPT_NO_MEMORY: return self.refuse(.scriptMemory, &reply)
             case KINTSUGI_SCRIPT_ENDED:
                 if case .library = run.kind, !self.isBeforeVersion5 {
                     reply.error("ERR FUNCTION LOAD timeout")
-                } else if self.isReading {
-                    reply.error("ERR the script was ended: it did more than one may; it wrote nothing")
-                } else {
+                } else if self.isBeforeVersion10 {
                     reply.error("ERR the script was ended: it did more than one may; what it wrote stays")
+                } else {
+                    return self.refuse(.scriptWork, &reply)
                 }
                 return true
             default:
@@ -205,6 +207,27 @@ extension CacheMachine {
                 return true
             }
         }
+    }
+
+    /// The script has returned, or has failed as it would in Redis. Always true.
+    private func finish(_ run: ScriptRun, _ reply: inout ReplyBuffer) -> Bool {
+        let output = run.output
+        if self.attempt.isUnderWay {
+            self.checkReply(bytes: output.count)
+            if run.hasAdded { self.checkScriptGrowth(since: run.countedBefore) }
+            if let refusal = self.attempt.refusal { return self.refuse(refusal, &reply) }
+        } else if output.count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES {
+            reply.error("ERR done; its reply is left out")
+            return true
+        }
+        reply.bytes.append(contentsOf: output)
+        return true
+    }
+
+    /// Ends the script at one of the cache's own limits. Always true.
+    private func refuse(_ limit: CommandError, _ reply: inout ReplyBuffer) -> Bool {
+        reply.error(self.exceed(limit).text)
+        return true
     }
 
     // MARK: Trials
@@ -319,19 +342,25 @@ extension CacheMachine {
                 run.reply.ok()
             }
         default:
-            guard CommandTable.spec(id).kind != .local else {
+            let spec = CommandTable.spec(id)
+            guard spec.kind != .local else {
                 run.reply.error("ERR This Redis command is not allowed from script")
                 return true
             }
-            guard !self.exceedsLimit(CommandReader(command)!, id, size: command.count) else {
-                run.reply.error(Self.outOfMemory)
+            // Once an attempt has written, its growth is measured after each call instead.
+            guard self.attempt.hasWritten || !self.exceedsLimit(CommandReader(command)!, id, size: command.count) else {
+                run.reply.error(self.refuseFirstWrite().text)
                 return true
             }
             guard self.dispatch(id, reply: &run.reply) else {
                 self.long.isBegun = true
                 return false
             }
-            if CommandTable.spec(id).kind == .write { run.hasWritten = true }
+            if spec.kind == .write {
+                run.hasWritten = true
+                if spec.mayGrow { run.hasAdded = true }
+                self.noteWrite()
+            }
         }
         // Now, not when the next one begins: the script may pause in between, and all that has paused counts as begun.
         self.long.beginNext()
@@ -386,7 +415,9 @@ extension CacheMachine {
         while kintsugi_script_run(pointer, .max / 2) == KINTSUGI_SCRIPT_PAUSED {}
         guard run.output.isEmpty else { return reply.bytes.append(contentsOf: run.output) }
         guard name.withUnsafeBytes({ self.scripts.load(text, named: $0) }) else {
-            return reply.error("ERR \(ScriptTable.maxLoaded) scripts are loaded already: use EVAL, or SCRIPT FLUSH")
+            let error = CommandError(
+                "ERR \(ScriptTable.maxLoaded) scripts are loaded already: use EVAL, or SCRIPT FLUSH")
+            return reply.error(self.exceed(error).text)
         }
         reply.bulk(name)
     }

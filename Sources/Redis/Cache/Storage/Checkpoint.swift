@@ -211,7 +211,7 @@ extension CacheMachine {
         }
         for shard in state.shards { self.shards[shard].checkpointPhase = .untouched }
         self.checkpoint = state
-        self.nodes.beginCheckpoint(at: self.appliedIndex)
+        self.nodes.beginCheckpoint()
     }
 
     package func cancelCheckpoint() {
@@ -245,10 +245,10 @@ extension CacheMachine {
     @inline(__always)
     func release(_ record: Record, in shard: Int) {
         if self.checkpointNeeds(record, in: shard) {
-            record.isRetired = true
-            self.checkpoint!.keptBytes += Slabs.capacity(of: record.size)
+            record.mark = .retired
+            self.checkpoint!.keptBytes += Slabs.capacity(of: record.blockSize)
         } else {
-            self.slabs.release(record.base, record.size)
+            self.slabs.release(record.base, record.blockSize)
         }
     }
 
@@ -258,16 +258,16 @@ extension CacheMachine {
         self.shards[shard].checkpointPhase = .viewed
         return ShardView(
             shard: shard, words: words, lastRemoval: self.shards[shard].lastRemoval,
-            tombstones: self.tombstones[shard] ?? Tombstones())
+            tombstones: self.tombstones[shard])
     }
 
     /// The shard is written, or not wanted: what was kept for it goes.
     private func drop(_ view: ShardView) {
         for word in view.words {
             let record = Shard.record(word)
-            guard record.isRetired else { continue }
-            self.checkpoint!.keptBytes -= Slabs.capacity(of: record.size)
-            self.slabs.release(record.base, record.size)
+            guard record.mark == .retired else { continue }
+            self.checkpoint!.keptBytes -= Slabs.capacity(of: record.blockSize)
+            self.slabs.release(record.base, record.blockSize)
         }
         view.words.deallocate()
         self.shards[view.shard].checkpointPhase = .done
@@ -361,7 +361,7 @@ extension CacheMachine {
                 guard let head else { return offset }
                 self.enter(area: self.area(of: shard))
                 self.shards[shard].lastRemoval = head.lastRemoval
-                self.tombstones[shard] = head.tombstones
+                self.tombstones[shard] = head.tombstones ?? Tombstones()
                 state.remainingInShard = head.records
                 state.isInShard = true
             }

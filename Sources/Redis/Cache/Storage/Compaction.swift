@@ -43,7 +43,7 @@ extension CacheMachine {
     /// False if the budget ran out first.
     private func relocateValue(_ pass: inout Compaction) -> Bool {
         guard var record = self.shards[pass.cursor.shard].record(at: pass.cursor.slot) else { return true }
-        if let block = self.relocate(record.base, record.size, &pass) {
+        if let block = self.relocate(record.base, record.blockSize, &pass) {
             record = Record(base: block)
             self.shards[pass.cursor.shard].replace(at: pass.cursor.slot, record)
         }

@@ -28,6 +28,15 @@ struct EntryLeaf {
         UnsafeRawBufferPointer(rebasing: self.node.elements[StreamID.bytes..<Self.idBytes])
     }
 
+    /// What an entry adds to `TreeNode.weight`. It counts with the names of its fields, because whether it shares them with others
+    /// depends on where leaves end.
+    private static func weight(words: Int, byteCount: Int) -> Int { 2 + words + byteCount }
+
+    /// - Parameter value: as `EntryWords` has it, with four bytes for the number of words and for the length of each.
+    private static func weight(of value: UnsafeRawBufferPointer, words: Int) -> Int {
+        Self.weight(words: words, byteCount: value.count - 4 - 4 * words)
+    }
+
     // MARK: Looking
 
     /// The first entry whose ID is not below this one, and whether it is that one's.
@@ -102,6 +111,7 @@ struct EntryLeaf {
         target.storeBytes(of: 0, as: UInt8.self)
         target += 1
         words.write(.values, to: &target)
+        leaf.setWeight(Self.weight(of: value, words: words.count))
         return leaf
     }
 
@@ -138,6 +148,7 @@ struct EntryLeaf {
         head.write(to: &target)
         if !isAlike { VariableLength.write(words.count, to: &target) }
         words.write(part, to: &target)
+        new.setWeight(self.node.weight + Self.weight(of: element.value, words: words.count))
         return new
     }
 
@@ -148,7 +159,11 @@ struct EntryLeaf {
         var reader = EntryReader(self.node)
         reader.skip(range.lowerBound)
         let (before, kept) = (reader.id, reader.offset)
-        reader.skip(range.count)
+        var weight = self.node.weight
+        for _ in range {
+            let entry = reader.next()!
+            weight -= Self.weight(words: entry.count, byteCount: entry.byteCount)
+        }
         // The one behind has another before it now.
         let next = reader.next()
         let head = next.map {
@@ -165,6 +180,7 @@ struct EntryLeaf {
         target += kept
         head?.write(to: &target)
         if rest.count > 0 { target.copyMemory(from: rest.baseAddress!, byteCount: rest.count) }
+        new.setWeight(weight)
         return new
     }
 

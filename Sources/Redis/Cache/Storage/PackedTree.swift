@@ -26,6 +26,8 @@ struct PackedTree {
     var word: UInt64 { self.root?.word ?? 0 }
     var count: Int { self.root?.count ?? 0 }
     var isEmpty: Bool { self.root == nil }
+    /// See `TreeNode.weight`.
+    var weight: Int { self.root?.weight ?? 0 }
 
     /// Bytes of the elements in a leaf, unless it holds a single one: with its header 1 KiB.
     static let maxLeafBytes = 1024 - TreeNode.headerBytes
@@ -269,6 +271,7 @@ struct PackedTree {
         let leaf = nodes.allocate(
             fanout: node.fanout, payload: node.byteCount, height: 0, hasEntries: node.hasEntries)
         (leaf.block + TreeNode.headerBytes).copyMemory(from: node.elements.baseAddress!, byteCount: node.byteCount)
+        if node.hasEntries { leaf.setWeight(node.weight) }
         return leaf
     }
 
@@ -322,16 +325,21 @@ struct PackedTree {
             start += Int(children[at].count)
             at += 1
         }
+        var weight = node.weight - children[at].node.weight
         let replacing = self.edit(children[at].node, at: position - start, removes: removes, element, nodes)
-        if replacing.count == 1, !nodes.isProtected(node), !self.isSparse(replacing[0]) {
+        for child in replacing { weight += child.weight }
+        if replacing.count == 1, !self.isSparse(replacing[0]), nodes.prepareChange(of: node, childAt: at) {
             children[at] = self.child(replacing[0])
+            node.setWeight(weight)
             return [node]
         }
         var all = Array(children)
         all.replaceSubrange(at...at, with: replacing.map(self.child))
         self.merge(&all, around: at, nodes)
         nodes.release(node)
-        return all.isEmpty ? [] : self.parents(of: all, nodes)
+        if all.isEmpty { return [] }
+        return all.count <= self.maxChildren
+            ? [self.parent(of: all, weight: weight, nodes)] : self.parents(of: all, nodes)
     }
 
     private static func isSparse(_ node: TreeNode) -> Bool {
@@ -375,11 +383,15 @@ struct PackedTree {
         }
     }
 
-    private static func parent(of children: some Collection<TreeChild>, _ nodes: TreeNodes) -> TreeNode {
+    /// - Parameter weight: of all children, if it is known. Asking them means waiting for the memory of each.
+    private static func parent(of children: some Collection<TreeChild>, weight: Int? = nil, _ nodes: TreeNodes)
+        -> TreeNode
+    {
         let node = nodes.allocate(
             fanout: children.count, payload: children.count * MemoryLayout<TreeChild>.stride,
             height: children.first!.node.height + 1)
         _ = node.children.initialize(from: children)
+        node.setWeight(weight ?? children.reduce(0) { $0 + $1.node.weight })
         return node
     }
 

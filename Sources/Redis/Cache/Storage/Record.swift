@@ -1,7 +1,8 @@
 import Replication
 
 /// One key and its value in a slab: a header of 24 bytes, the expiry where there is one (8 bytes), the key, the value. What a
-/// checkpoint keeps of it never changes until it is written. A value of many elements is the roots of its trees.
+/// checkpoint keeps of it never changes until it is written. A value of many elements is the roots of its trees,
+/// and 8 further bytes behind it hold their weight.
 struct Record {
     let base: UnsafeMutableRawPointer
 
@@ -72,6 +73,25 @@ struct Record {
         var isKeyed: Bool { self != .list && self != .packedHash }
     }
 
+    /// What the checkpoint under way and the open undo log know of a record.
+    enum Mark {
+        case plain
+        /// No longer in the keyspace, and kept for the checkpoint.
+        case retired
+        /// Newer than the undo log.
+        case provisional
+        /// Older than the undo log, and changed in place. The log has its old header, and the bytes that were overwritten.
+        case edited
+        /// The same, but the log has all of its value, so it need not save any more.
+        case saved
+    }
+
+    private static let weightBytes = 8
+
+    static func blockSize(key: Int, value: Int, hasExpiry: Bool, form: Form) -> Int {
+        Self.size(key: key, value: value, hasExpiry: hasExpiry) + (form.treeCount > 0 ? Self.weightBytes : 0)
+    }
+
     static func size(key: Int, value: Int, hasExpiry: Bool) -> Int {
         Self.headerBytes + (hasExpiry ? 8 : 0) + key + value
     }
@@ -98,10 +118,11 @@ struct Record {
     }
     var hasExpiry: Bool { self.base.load(fromByteOffset: 20, as: UInt8.self) == 1 }
     var form: Form { Form(rawValue: self.base.load(fromByteOffset: 21, as: UInt8.self)) ?? .automatic }
-    /// No longer in the keyspace, and kept for the checkpoint under way.
-    var isRetired: Bool {
-        get { self.base.load(fromByteOffset: 22, as: UInt8.self) == 1 }
-        nonmutating set { self.base.storeBytes(of: newValue ? 1 : 0, toByteOffset: 22, as: UInt8.self) }
+    /// As `form.treeCount > 0`, in fewer steps.
+    var hasTrees: Bool { self.base.load(fromByteOffset: 21, as: UInt8.self) >= Form.packedHash.rawValue }
+    var mark: Mark {
+        get { self.base.load(fromByteOffset: 22, as: Mark.self) }
+        nonmutating set { self.base.storeBytes(of: newValue, toByteOffset: 22, as: Mark.self) }
     }
     /// Milliseconds since 1970; nil: for ever.
     var expiry: UInt64? { self.hasExpiry ? self.base.load(fromByteOffset: 24, as: UInt64.self) : nil }
@@ -119,6 +140,20 @@ struct Record {
     var lastExpiry: UInt64? { self.fieldSpan.map { min($0.last, self.expiry ?? .max) } ?? self.expiry }
 
     var size: Int { Self.size(key: self.keyLength, value: self.valueLength, hasExpiry: self.hasExpiry) }
+    /// What it takes in its slab.
+    var blockSize: Int { self.size + (self.hasTrees ? Self.weightBytes : 0) }
+    /// The weight that its trees had when it was stored; 0 for a string. A command changes the trees before it replaces the
+    /// record, so they cannot be asked then.
+    var elementBytes: Int { self.hasTrees ? self.base.loadUnaligned(fromByteOffset: self.size, as: Int.self) : 0 }
+
+    /// Sets `elementBytes`, once the value is written.
+    func weighTrees() {
+        guard self.hasTrees else { return }
+        var weight = 0
+        for tree in 0..<self.form.treeCount { weight += self[root: tree]?.weight ?? 0 }
+        self.base.storeBytes(of: weight, toByteOffset: self.size, as: Int.self)
+    }
+
     private var keyOffset: Int { Self.headerBytes + (self.hasExpiry ? 8 : 0) }
     var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: self.base + self.keyOffset, count: self.keyLength) }
     /// They lie side by side.
@@ -151,7 +186,7 @@ struct Record {
         base.storeBytes(of: accessed.ticks, toByteOffset: 16, as: UInt32.self)
         base.storeBytes(of: expiry == nil ? 0 : 1, toByteOffset: 20, as: UInt8.self)
         base.storeBytes(of: form.rawValue, toByteOffset: 21, as: UInt8.self)
-        base.storeBytes(of: 0, toByteOffset: 22, as: UInt8.self)
+        base.storeBytes(of: .plain, toByteOffset: 22, as: Mark.self)
         base.storeBytes(of: Self.initialFrequency, toByteOffset: 23, as: UInt8.self)
         var offset = Self.headerBytes
         if let expiry {

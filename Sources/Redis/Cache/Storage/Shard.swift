@@ -13,6 +13,8 @@ struct Shard {
     /// Index of the last entry that removed a key here: what WATCH of an absent key is checked against.
     var lastRemoval: LogIndex = 0
     var checkpointPhase = CheckpointPhase.done
+    /// The open undo log has the `lastRemoval` and the tombstones that it had before.
+    var areRemovalsSaved = false
 
     /// How far the checkpoint under way is with this shard.
     enum CheckpointPhase: UInt8 {
@@ -57,6 +59,16 @@ struct Shard {
 
     /// Where the search for a key with this hash begins.
     func home(_ hash: UInt64) -> Int? { self.capacity > 0 ? Self.home(hash, self.capacity - 1) : nil }
+
+    /// Calls `body` with every record that may have this hash, and its slot, until that returns false.
+    @inline(__always)
+    func forEachRecord(near hash: UInt64, _ body: (Record, _ slot: Int) -> Bool) {
+        guard var slot = self.home(hash) else { return }
+        while let record = self.record(at: slot) {
+            if self.tag(at: slot) == Self.tag(of: hash), !body(record, slot) { return }
+            slot = (slot + 1) & (self.capacity - 1)
+        }
+    }
 
     func prefetchSlot(_ hash: UInt64) {
         if self.capacity > 0 { kintsugi_prefetch_line(self.slots! + Self.home(hash, self.capacity - 1)) }

@@ -11,7 +11,7 @@ struct Tombstones {
 
     static func capacity(shardCount: Int) -> Int { shardCount > 256 ? 4 : 16 }
 
-    init() {}
+    init(words: [UInt64] = []) { self.words = words }
 
     /// - Parameter untracked: the index of the shard's last removal before this one.
     mutating func add(_ tag: UInt16, modified: LogIndex, untracked: LogIndex, capacity: Int) {
@@ -57,8 +57,9 @@ struct Tombstones {
 
 extension CacheMachine {
     func noteRemoval(_ tag: UInt16, modified: LogIndex, in shard: Int) {
+        self.saveRemovals(of: shard)
         if self.hasVersion7State, self.area(of: shard) < Databases.count {
-            self.tombstones[shard, default: Tombstones()].add(
+            self.tombstones[shard].add(
                 tag, modified: modified, untracked: self.shards[shard].lastRemoval,
                 capacity: Tombstones.capacity(shardCount: self.shardCount))
         }
@@ -69,8 +70,8 @@ extension CacheMachine {
     func mayHaveRemoved(_ hash: UInt64, since mark: WatchMark) -> Bool {
         let shard = self.shardIndex(hash)
         guard self.shards[shard].lastRemoval > mark.index else { return false }
-        guard mark.wasAbsent, let tombstones = self.tombstones[shard] else { return true }
-        return tombstones.mayHave(
+        guard mark.wasAbsent else { return true }
+        return self.tombstones[shard].mayHave(
             Shard.tag(of: hash), after: mark.index, capacity: Tombstones.capacity(shardCount: self.shardCount))
     }
 }

@@ -14,17 +14,50 @@ struct TreeNode: Equatable {
     var isLeaf: Bool { self.word & 15 == 0 }
     var block: UnsafeMutableRawPointer { UnsafeMutableRawPointer(bitPattern: UInt(self.word & ~15))! }
 
-    /// Index of the entry that made it.
-    var born: LogIndex { self.block.load(as: UInt64.self) }
+    /// Tells whether it is older than a checkpoint or an undo log. See `TreeNodes.clock`.
+    var born: UInt64 {
+        get { self.block.load(as: UInt64.self) }
+        nonmutating set { self.block.storeBytes(of: newValue, as: UInt64.self) }
+    }
+    /// The second word of its header: 14 bits of fanout, two marks, and 48 bits that count bytes. Those are the bytes of a
+    /// leaf's elements, or the weight of an inner node.
+    fileprivate var shape: UInt64 {
+        get { self.block.load(fromByteOffset: 8, as: UInt64.self) }
+        nonmutating set { self.block.storeBytes(of: newValue, toByteOffset: 8, as: UInt64.self) }
+    }
     /// Of a leaf: its elements. Of an inner node: its children.
-    var fanout: Int { Int(self.block.load(fromByteOffset: 8, as: UInt32.self) & ~Self.entriesMark) }
+    var fanout: Int { Int(self.shape & (Self.patchedMark - 1)) }
     /// A leaf of a stream's entries, which lie in it as `EntryLeaf` has them.
-    var hasEntries: Bool { self.isLeaf && self.block.load(fromByteOffset: 8, as: UInt32.self) & Self.entriesMark != 0 }
+    var hasEntries: Bool { self.isLeaf && self.shape & Self.entriesMark != 0 }
+    /// An inner node that the open undo log has let change in place.
+    var isPatched: Bool {
+        get { self.shape & Self.patchedMark != 0 }
+        nonmutating set { self.shape = newValue ? self.shape | Self.patchedMark : self.shape & ~Self.patchedMark }
+    }
     /// Of a leaf: the bytes of its elements.
-    var byteCount: Int { Int(self.block.load(fromByteOffset: 12, as: UInt32.self)) }
+    var byteCount: Int { Int(self.shape >> 16) }
+
+    /// What the elements in it and below count against a quota, in bytes. It does not depend on where leaves end, so it is the
+    /// same on every replica. O(1).
+    var weight: Int {
+        guard self.hasEntries else { return Int(self.shape >> 16) }
+        return Int(self.block.loadUnaligned(fromByteOffset: Self.headerBytes + self.byteCount, as: UInt32.self))
+    }
+
+    /// Not for a plain leaf, whose weight is its `byteCount`.
+    func setWeight(_ weight: Int) {
+        if self.isLeaf {
+            self.block.storeBytes(of: UInt32(weight), toByteOffset: Self.headerBytes + self.byteCount, as: UInt32.self)
+        } else {
+            self.shape = UInt64(weight) << 16 | self.shape & 0xffff
+        }
+    }
 
     static let headerBytes = 16
-    fileprivate static let entriesMark: UInt32 = 1 << 31
+    /// A leaf of entries has its weight behind them.
+    static let entryWeightBytes = 4
+    private static let patchedMark: UInt64 = 1 << 14
+    fileprivate static let entriesMark: UInt64 = 1 << 15
 
     /// Of a leaf: its elements side by side, each as its key's and its value's length and then both.
     var elements: UnsafeRawBufferPointer {
@@ -38,7 +71,8 @@ struct TreeNode: Equatable {
     }
 
     var size: Int {
-        Self.headerBytes + (self.isLeaf ? self.byteCount : self.fanout * MemoryLayout<TreeChild>.stride)
+        guard self.isLeaf else { return Self.headerBytes + self.fanout * MemoryLayout<TreeChild>.stride }
+        return Self.headerBytes + self.byteCount + (self.hasEntries ? Self.entryWeightBytes : 0)
     }
 
     /// Elements in it and below. O(children).
@@ -74,12 +108,18 @@ struct TreeChild {
 /// A leaf is never changed once it is written. Nor is any node that was there when the checkpoint under way began: what
 /// leaves a tree meanwhile is kept until the checkpoint ends. Dropped trees are freed in slices: one of ten million
 /// elements has a quarter of a million nodes.
+///
+/// While an undo log is open, the nodes that are older than it are kept likewise. See `NodeUndoLog`.
 final class TreeNodes {
+    /// The end of an undo log frees so many nodes at once, and the others in slices.
+    private static let freedAtOnce = 1 << 16
+
     private let slabs: Slabs
-    /// Index of the entry being applied.
-    var index: LogIndex = 0
-    /// While there is a checkpoint: the index it was begun at.
-    private var protected: LogIndex?
+    /// No node was born later. It advances when a checkpoint or an undo log begins, and differs between replicas.
+    @exclusivity(unchecked) private var clock: UInt64 = 0
+    /// The checkpoint under way needs the nodes that were born before this. It is 0 if there is none.
+    @exclusivity(unchecked) private var checkpointBegin: UInt64 = 0
+    @exclusivity(unchecked) private var undo = NodeUndoLog()
     /// Bytes that are there for the checkpoint alone.
     private(set) var keptBytes = 0
     private var kept: [TreeNode] = []
@@ -93,30 +133,37 @@ final class TreeNodes {
     var hasDropped: Bool { !self.freed.isEmpty || !self.dropped.isEmpty }
     var usedBytes: Int { self.slabs.used }
 
-    func isProtected(_ node: TreeNode) -> Bool { self.protected.map { node.born <= $0 } ?? false }
-
+    /// The caller sets the weight of an inner node, and of a leaf of entries.
     func allocate(fanout: Int, payload: Int, height: Int, hasEntries: Bool = false) -> TreeNode {
-        let block = self.slabs.allocate(TreeNode.headerBytes + payload)
-        block.storeBytes(of: self.index, as: UInt64.self)
-        let mark = hasEntries ? TreeNode.entriesMark : 0
-        block.storeBytes(of: UInt32(fanout) | mark, toByteOffset: 8, as: UInt32.self)
-        block.storeBytes(of: UInt32(payload), toByteOffset: 12, as: UInt32.self)
-        return TreeNode(block, height: height)
+        let size = TreeNode.headerBytes + payload + (hasEntries ? TreeNode.entryWeightBytes : 0)
+        let node = TreeNode(self.slabs.allocate(size), height: height)
+        node.shape = UInt64(payload) << 16 | (hasEntries ? TreeNode.entriesMark : 0) | UInt64(fanout)
+        node.born = self.clock
+        if self.undo.isOpen { self.undo.add(node) }
+        return node
+    }
+
+    /// Asked before an inner node's child and weight are changed in place. False if the node has to be copied instead.
+    func prepareChange(of node: TreeNode, childAt position: Int) -> Bool {
+        guard !self.checkpointNeeds(node) else { return false }
+        return !self.undo.needs(node) || self.undo.save(childAt: position, of: node)
     }
 
     /// A node has left its tree; those below it have not.
     func release(_ node: TreeNode) {
-        if self.isProtected(node) {
-            self.kept.append(node)
-            self.keptBytes += Slabs.capacity(of: node.size)
-        } else {
-            self.slabs.release(node.block, node.size)
-        }
+        if self.undo.needs(node) { return self.undo.keep(node) }
+        if self.undo.isOpen { self.undo.forget(node) }
+        self.discard(node)
     }
 
     /// A node goes with all that is below it, by and by.
     func drop(_ node: TreeNode) {
-        if node.isLeaf { self.release(node) } else { self.dropped.append(node) }
+        if node.isLeaf { return self.release(node) }
+        guard self.undo.isOpen else { return self.dropped.append(node) }
+        if self.undo.needs(node), !node.isPatched { return self.undo.keep(tree: node) }
+        // New nodes go at once, or a script could make and delete values faster than they are freed.
+        for child in node.children { self.drop(child.node) }
+        self.release(node)
     }
 
     /// Frees at most `limit` nodes of what was dropped.
@@ -130,23 +177,67 @@ final class TreeNodes {
         while left > 0, let node = self.dropped.popLast() {
             left -= 1
             if !node.isLeaf { self.dropped.append(contentsOf: node.children.lazy.map(\.node)) }
-            self.release(node)
+            self.discard(node)
         }
     }
 
-    func beginCheckpoint(at index: LogIndex) { self.protected = index }
+    /// All blocks have gone at once.
+    func forgetAll() {
+        invariant(self.checkpointBegin == 0 && !self.undo.isOpen, "a checkpoint or an undo log needs its nodes")
+        self.freed.removeAll()
+        self.dropped.removeAll()
+    }
+
+    /// Frees a node that no undo log needs, or keeps it for the checkpoint.
+    private func discard(_ node: TreeNode) {
+        if self.checkpointNeeds(node) {
+            self.kept.append(node)
+            self.keptBytes += Slabs.capacity(of: node.size)
+        } else {
+            self.slabs.release(node.block, node.size)
+        }
+    }
+
+    // MARK: Checkpoints
+
+    private func checkpointNeeds(_ node: TreeNode) -> Bool { node.born < self.checkpointBegin }
+
+    func beginCheckpoint() {
+        invariant(!self.undo.isOpen, "a checkpoint begins within a command")
+        self.clock += 1
+        self.checkpointBegin = self.clock
+    }
 
     func endCheckpoint() {
-        self.protected = nil
+        self.checkpointBegin = 0
         self.keptBytes = 0
         self.freed.append(contentsOf: self.kept)
         self.kept.removeAll()
     }
 
-    /// All blocks have gone at once.
-    func forgetAll() {
-        invariant(self.protected == nil, "a checkpoint needs its nodes")
-        self.freed.removeAll()
-        self.dropped.removeAll()
+    // MARK: Undo
+
+    func openUndoLog() {
+        self.clock += 1
+        self.undo.open(at: self.clock)
+    }
+
+    /// The changes since `openUndoLog` stay, and what they have replaced goes.
+    func commit() {
+        self.undo.forgetPatches()
+        for (position, node) in self.undo.removed.enumerated() {
+            if position < Self.freedAtOnce || !node.isLeaf { self.discard(node) } else { self.dropped.append(node) }
+        }
+        for tree in self.undo.removedTrees { self.dropped.append(tree) }
+        self.clock += UInt64(self.undo.made.count)
+        self.undo.close()
+    }
+
+    /// Every root of the time of `openUndoLog` leads to the same elements again. All newer nodes go.
+    func rollBack() {
+        self.undo.revertPatches()
+        for node in self.undo.made.prefix(Self.freedAtOnce) { self.discard(node) }
+        self.freed.append(contentsOf: self.undo.made.dropFirst(Self.freedAtOnce))
+        self.undo.close()
     }
 }

@@ -67,6 +67,10 @@ struct TrackedChanges {
             notices.append(.invalidated(.keys(self.changed.keys)))
         }
         if !self.current.isEmpty { notices.append(.scriptRead(self.read.keys.filter(self.current.contains))) }
+        self.forgetAll()
+    }
+
+    mutating func forgetAll() {
         self.changed = KeyList()
         self.forgetReads()
         self.isEverything = false

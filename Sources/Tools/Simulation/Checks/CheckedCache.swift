@@ -63,7 +63,7 @@ final class CheckedCache: StateMachine, DigestedState, EvictingState {
 
     var usedMemory: Int { self.cache.usedMemory }
     var memoryUse: MemoryUse { self.cache.memoryUse }
-    var contentBytes: Int { self.cache.contentBytes }
+    func countedBytes(inEntryOf version: UInt16) -> Int { self.cache.countedBytes(inEntryOf: version) }
     var isFreeing: Bool { self.cache.isFreeing }
     var digest: Hash128 { self.cache.digest }
     var nextChange: WallTime? { self.cache.nextChange }

@@ -71,7 +71,7 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         }
     }
 
-    /// What it writes shows the order of a table and what chance gave.
+    /// What it writes shows the order of a table and what chance gave. Now and then it meets a limit, and is undone.
     private static let script = Array(
         """
         local runs = redis.call('INCR', KEYS[1])
@@ -79,6 +79,11 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         for i = 1, 20 do table['field ' .. (i * ARGV[1]) % 31] = i end
         for name, value in pairs(table) do order = order .. name .. value end
         redis.call('SET', KEYS[2], order .. math.random(1000))
+        if ARGV[1] % 8 == 0 then
+            redis.call('ZPOPMIN', 'board', 2)
+            redis.call('DEL', 'cart')
+            redis.call('SETRANGE', KEYS[2], 4e7, 'x')
+        end
         return runs
         """.utf8)
 

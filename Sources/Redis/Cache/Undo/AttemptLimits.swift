@@ -1,0 +1,73 @@
+/// The limits that are checked between the commands of an `Attempt`. They are part of the effect of an entry, so a change needs a
+/// new `Feature`.
+package struct AttemptLimits {
+    /// Of an attempt that writes. One that only reads may give `CacheMachine.maxReplyBytes`.
+    package var writeReplyBytes = CacheMachine.maxTransactionReplyBytes
+    /// So much may be added beyond the entry's limit, because a script that has taken a job must be able to store it elsewhere.
+    package var toleratedBytes = 1 << 20
+    /// So much may be kept for undoing beyond the entry's limit, or half of that limit if this is more.
+    package var keptBytes = 16 << 20
+}
+
+extension CommandError {
+    static let longReply = CommandError("ERR the reply would have more than 64 MiB: ask for less at once")
+    static let longWriteReply = CommandError(
+        "ERR nothing was done: the reply would have more than 16 MiB; ask for less at once")
+    static let longString = CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
+    static let scriptWork = CommandError("ERR the script was ended: it did more than one may")
+    static let scriptMemory = CommandError("ERR not enough memory for the script")
+}
+
+extension CacheMachine {
+    /// Redis's `proto-max-bulk-len`, by default.
+    private static let redisMaxStringBytes = 512 << 20
+
+    /// For a string that is too long here. The limit is the cache's own unless Redis would refuse it too.
+    func exceed(_ limit: CommandError, withStringOf bytes: Int) -> CommandError {
+        bytes <= Self.redisMaxStringBytes ? self.exceed(limit) : limit
+    }
+
+    @inline(__always)
+    func checkReply(bytes: Int) {
+        guard bytes > self.limits.writeReplyBytes else { return }
+        if self.attempt.hasWritten {
+            self.exceed(.longWriteReply)
+        } else if bytes > Self.maxReplyBytes {
+            self.exceed(.longReply)
+        }
+    }
+
+    // MARK: Memory
+
+    private var excess: Int { self.countedBytes - self.contentLimit }
+    private var toleratedExcess: Int { self.hasVictims ? Self.excessWithVictims : self.limits.toleratedBytes }
+
+    /// Refuses an attempt that has taken much memory which the cache does not have. One that only frees memory always passes.
+    @inline(__always)
+    func checkGrowth() {
+        let growth = self.countedBytes - self.attempt.countedBefore
+        if growth + self.undo.keptBytes > self.limits.toleratedBytes { self.checkLargeGrowth(growth) }
+    }
+
+    private func checkLargeGrowth(_ growth: Int) {
+        let addsTooMuch = growth > self.limits.toleratedBytes && self.excess > self.toleratedExcess
+        let keepsTooMuch = self.excess + self.undo.keptBytes > max(self.limits.keptBytes, self.contentLimit / 2)
+        if addsTooMuch || keepsTooMuch { self.exceed(.outOfMemory) }
+    }
+
+    /// At the end of a script that has added data. Scripts that each add a little may go on to an eighth beyond the limit:
+    ///
+    /// 1. A queue fills its share of the node. Another space grows, which lowers that share by up to a ninth.
+    /// 2. A worker's script takes a job, and adds a lock. If that were refused, the queue could never shrink.
+    func checkScriptGrowth(since countedBefore: Int) {
+        guard self.excess > self.contentLimit / 8, self.countedBytes > countedBefore else { return }
+        if self.excess > self.toleratedExcess { self.exceed(.outOfMemory) }
+    }
+
+    /// The error for a script's call that does not fit, before anything was written. Redis gives it too if it is full, and there
+    /// the script can catch it. With more room Redis would take the write, and a transaction would go on to its next command.
+    func refuseFirstWrite() -> CommandError {
+        let isFull = self.excess > -self.limits.toleratedBytes
+        return isFull && self.attempt.kind == .script ? .outOfMemory : self.exceed(.outOfMemory)
+    }
+}
