@@ -8,6 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import redis
 
 from harness.local import LocalCluster
 from harness.nodes import ENVIRONMENT, HOST, TIMEOUT
@@ -227,3 +228,37 @@ def test_a_node_that_was_paused_refuses_a_dropped_master_key(tmp_path):
             finally:
                 cluster.kill(3, "CONT")
             assert {write.result() for write in writes} <= {"403", "503"}
+
+
+def test_a_user_with_rights_in_one_cache_starts_there(second):
+    for name in ["chat", "jobs"]:
+        second.ask("space", "create", name)
+    second.ask("space", "create", "data", "--kind", "database")
+    chat = second.ask("user", "add", "chat", "--space", "chat", "--space", "data", "--can", "write")
+    both = second.ask("user", "add", "both", "--space", "chat", "--space", "jobs", "--can", "write")
+    assert second.redis(None, "SET k default", "SELECT 16", "SET k chat", "SELECT 17", "SET k jobs") == "OK\n" * 5
+
+    def replies(*lines):
+        """Without redis-cli, which repeats SELECT after AUTH."""
+        connection = redis.Connection(host=HOST, port=int(second.port("redis")), protocol=2, decode_responses=True)
+        try:
+            for line in lines:
+                connection.send_command(*line.split())
+                reply = connection.read_response()
+            return reply
+        finally:
+            connection.disconnect()
+
+    login = f"AUTH chat {chat['password']}"
+    assert replies(login, "GET k") == "chat"
+    assert replies(f"HELLO 2 {login}", "GET k") == "chat"
+    assert replies(login, "SUBSCRIBE events") == ["subscribe", "events", 1]
+    # Pools select 0 when they take a connection back.
+    assert replies(login, "SELECT 16", "SELECT 0", "GET k") == "chat"
+    assert replies(login, "MULTI", "SELECT 0", "GET k", "EXEC") == ["OK", "chat"]
+    # The next user does not inherit the cache, unless the client has chosen it.
+    assert replies(login, "AUTH default any", "GET k") == "default"
+    assert replies(login, "SELECT 16", "AUTH default any", "GET k") == "chat"
+    for lines in [["SELECT 17", login], [f"AUTH both {both['password']}"]]:
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            replies(*lines, "GET k")

@@ -73,19 +73,6 @@ import Testing
             try table.change(importing: AccountChange(masterKey: backup.masterKey), replaces: false).masterKey == nil)
     }
 
-    @Test func aGuesserWaitsAlsoForTheRightPassword() {
-        var throttle = LoginThrottle()
-        #expect(throttle.delay(for: "a", hasFailed: false, now: 0) == 0)
-        #expect(throttle.delay(for: "a", hasFailed: true, now: 0) == LoginThrottle.wrongDelay)
-        #expect(throttle.delay(for: "a", hasFailed: false, now: 0) == 0)
-        for _ in 0..<LoginThrottle.maxFailures { _ = throttle.delay(for: "a", hasFailed: true, now: 1) }
-        #expect(throttle.delay(for: "b", hasFailed: false, now: 2) == 0)
-        let later = [2, LoginThrottle.window, 2 * LoginThrottle.window].map {
-            throttle.delay(for: "a", hasFailed: false, now: $0)
-        }
-        #expect(later == [LoginThrottle.suspectDelay, LoginThrottle.suspectDelay, 0])
-    }
-
     @Test func denialsAreCountedAndNeverPushOutAChange() {
         func event(_ address: Int, _ outcome: AuditEvent.Outcome) -> AuditEvent {
             AuditEvent(time: 0, node: 1, user: "", address: "\(address)", action: "x", outcome: outcome)

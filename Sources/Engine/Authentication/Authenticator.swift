@@ -66,7 +66,7 @@ package final class Authenticator: Sendable {
     package func delay(ofLogin user: String, from address: String, over name: String, hasFailed: Bool) -> Int {
         if hasFailed { self.noteDenial(of: "\(name) login", user: user, from: address) }
         let now = monotonicNow() / 1_000_000
-        return Int(self.state.withLock { $0.throttle.delay(for: address, hasFailed: hasFailed, now: now) })
+        return Int(self.state.withLock { $0.throttle.delay(for: user, from: address, hasFailed: hasFailed, now: now) })
     }
 
     /// Records an administrative act of a protocol's own, such as `DROP DATABASE`.

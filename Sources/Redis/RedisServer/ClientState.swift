@@ -39,6 +39,8 @@ final class ClientState {
     /// The database selected, as SELECT named it; and as the space has it.
     var selected = 0
     var database = 0
+    /// Its last SELECT named another number than 0, so a login leaves it where it is.
+    var hasChosenSpace = false
     var transaction: Transaction?
     /// Watched keys, each with the index from which it counts as unchanged.
     private(set) var watched: [WatchedKey: WatchMark] = [:]
@@ -70,6 +72,7 @@ final class ClientState {
     func reset() {
         self.unwatch()
         (self.transaction, self.selected, self.database) = (nil, 0, 0)
+        self.hasChosenSpace = false
         (self.version, self.name, self.replyMode, self.noTouch) = (2, [], .on, false)
     }
 }

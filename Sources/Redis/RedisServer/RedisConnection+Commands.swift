@@ -268,7 +268,7 @@ extension RedisConnection {
             return self.answer { $0.simple("QUEUED") }
         }
         let size: Int
-        if spec.id == .select, self.port == .plain, let number = integer(arguments[1]) {
+        if spec.id == .select, self.port == .plain, let number = integer(arguments[1]).map(self.number(meantBy:)) {
             guard self.space(of: number).map({ $0 == self.space }) ?? true else {
                 return self.fail("ERR a transaction is of one space: SELECT of another is not allowed in it")
             }
@@ -433,14 +433,16 @@ extension RedisConnection {
         self.submit(.read, [], .selection(index), to: .system)
     }
 
-    func select(_ index: Int64) {
+    func select(_ number: Int64) {
         self.isSpaceUndecided = false
+        let index = self.number(meantBy: number)
         guard let space = self.space(of: index) else { return self.fail("ERR DB index is out of range") }
         guard space == self.space || self.state.watched.isEmpty else {
             return self.fail("ERR keys of another space are watched: UNWATCH first, a transaction is of one space")
         }
         guard self.permitsSelecting(space) else { return }
         self.space = space
+        self.state.hasChosenSpace = number != 0
         self.state.selected = Int(index)
         self.state.database = Self.databases.contains(index) ? Int(index) : 0
         self.trackSelectedSpace()
@@ -448,7 +450,7 @@ extension RedisConnection {
     }
 
     /// Databases below 16 are those of the space `default`; each further cache has one number.
-    private func space(of index: Int64) -> GroupID? {
+    func space(of index: Int64) -> GroupID? {
         if Self.databases.contains(index) { return .default }
         return Self.spaces.contains(index) ? self.server.backend?.space(numbered: UInt32(index)) : nil
     }

@@ -26,15 +26,19 @@ extension RedisConnection {
     }
 
     /// On the Cluster port, which has no SELECT, the name is `USER@SPACE`, or a space's name with the shared password.
+    private func parse(loginName name: [UInt8]) -> (user: String, space: [UInt8]?) {
+        let parts = self.port == .cluster ? name.split(separator: UInt8(ascii: "@"), maxSplits: 1) : [name[...]]
+        return (String(decoding: parts.first ?? [], as: UTF8.self), parts.dropFirst().first.map { Array($0) })
+    }
+
     private func judge(_ name: [UInt8]?, _ password: UnsafeRawBufferPointer) -> Verdict {
         guard let name, !name.elementsEqual(Account.defaultName.utf8) else {
             return self.isPassword(password) ? .defaultUser : .wrong
         }
         let authenticator = self.server.options.authenticator
-        let parts = self.port == .cluster ? name.split(separator: UInt8(ascii: "@"), maxSplits: 1) : [name[...]]
-        let user = String(decoding: parts.first ?? [], as: UTF8.self)
+        let (user, space) = self.parse(loginName: name)
         if let login = authenticator.table.login(user, password: Array(password)) {
-            return authenticator.isCurrent ? .user(login, space: parts.dropFirst().first.map { Array($0) }) : .undecided
+            return authenticator.isCurrent ? .user(login, space: space) : .undecided
         }
         if self.port == .cluster, self.isPassword(password) { return .defaultUser }
         return authenticator.isLoaded ? .wrong : .undecided
@@ -50,8 +54,10 @@ extension RedisConnection {
         let name = name.map { Array($0) }
         switch self.judge(name, password) {
         case .defaultUser where self.port != .cluster || self.enterSpace(named: name ?? []):
+            guard self.enterFirstSpace(of: nil) else { return false }
             self.become(nil)
         case .user(let login, let space) where self.port != .cluster || self.enterSpace(space, as: login.account):
+            guard self.enterFirstSpace(of: login.account) else { return false }
             self.become(login)
         case .undecided:
             self.fail("LOADING this node cannot check users just now: try again, or ask another node")
@@ -101,7 +107,7 @@ extension RedisConnection {
         var delay = 0
         for (name, password) in Self.credentials(in: arguments, of: spec.id) {
             let hasFailed = if case .wrong = self.judge(name, password) { true } else { false }
-            let user = name.map { String(decoding: $0.prefix(64), as: UTF8.self) } ?? Account.defaultName
+            let user = name.map { self.parse(loginName: Array($0.prefix(64))).user } ?? Account.defaultName
             delay = self.server.options.authenticator.delay(
                 ofLogin: user, from: self.remoteHost, over: "redis", hasFailed: hasFailed)
             guard hasFailed else { continue }

@@ -1,0 +1,39 @@
+import Accounts
+import Replication
+
+/// What the database number 0 stands for on the plain port. It is `default`, unless the user has rights in exactly one other
+/// cache. In Redis, channels ignore the number, so applications send no SELECT on the connections that subscribe.
+extension RedisConnection {
+    /// The number of the cache that a connection of this user starts in. Nil stands for the user `default`.
+    func numberOfFirstSpace(of account: Account?) -> Int64 {
+        guard let account, !account.has(.read, in: "default"), let source = self.server.discovery.source else {
+            return 0
+        }
+        let readable = account.grants.filter { $0.right >= .read }
+        let caches = readable.compactMap { source.number(ofCache: Array($0.space.utf8)) }
+        return caches.count == 1 ? Int64(caches[0]) : 0
+    }
+
+    /// Takes a connection that logs in to the user's first space, unless it has chosen one. It answers with an error if it
+    /// returns false.
+    func enterFirstSpace(of account: Account?) -> Bool {
+        guard self.port == .plain, !self.state.hasChosenSpace else { return true }
+        let number = self.numberOfFirstSpace(of: account)
+        guard let space = self.space(of: number), space != self.space else { return true }
+        guard self.state.watched.isEmpty, self.executing == nil else {
+            // In `default` the user is refused everything. In the former user's cache, it could write to the wrong place.
+            if self.space == .default { return true }
+            self.fail("ERR keys of another space are watched: UNWATCH first, a transaction is of one space")
+            return false
+        }
+        self.space = space
+        self.state.selected = Int(number)
+        self.trackSelectedSpace()
+        return true
+    }
+
+    /// The number that a client means by this one in SELECT. Pools select 0 when they take a connection back.
+    func number(meantBy index: Int64) -> Int64 {
+        index == 0 ? self.numberOfFirstSpace(of: self.state.user?.login.account) : index
+    }
+}
