@@ -13,7 +13,7 @@ import Testing
         "NODE DRAIN 2 DRY-RUN", "NODE RESUME 2", "QUARANTINE LIST", "QUARANTINE SHOW q-1", "QUARANTINE REPLAY q-1",
         "QUARANTINE REPLAY q-1 DRY-RUN", "QUARANTINE DROP q-1", "FILES ENV", "FILES DF", "FILES CHECK a",
         "FILES KEY LIST", "FILES KEY CREATE a read", "FILES KEY CREATE a write", "FILES KEY DROP k",
-        "FILES SNAPSHOT LIST a", "FILES SNAPSHOT TAKE a b", "FILES SNAPSHOT DROP a b",
+        "FILES SNAPSHOT LIST a", "FILES SNAPSHOT TAKE a b", "FILES SNAPSHOT DROP a b", "SPACE RETRY a", "UNBAN 12",
     ])
     func aRequestSurvivesWordsAndJSON(text: String) throws {
         let words = text.split(separator: " ").map(String.init)

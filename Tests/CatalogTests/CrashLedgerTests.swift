@@ -24,6 +24,31 @@ struct CrashLedgerTests {
         return CrashLedger.Crash(of: NodeID(1), note)
     }
 
+    private func lackOfMemory(on node: UInt32, run: Run, isInLog: Bool = false) -> CrashLedger.Crash {
+        var note = CrashNote(build: "", run: RunMark(run: run, token: 1), time: Self.time(run))
+        note.cause = .failedAllocation
+        note.request = Fingerprint(of: [1])
+        if isInLog { note.command = (self.command.group, self.command.key) }
+        return CrashLedger.Crash(of: NodeID(node), note)
+    }
+
+    /// With every prefix of each command applied before it.
+    private func catalog(version: UInt16 = 10, after commands: [CatalogCommand]) -> CatalogMachine {
+        let catalog = CatalogMachine(
+            hashKey: HashKey(ClusterID(high: 1, low: 2)), strategy: .consensus,
+            founders: (1...3).map { MemberID(node: NodeID($0), incarnation: Incarnation(high: 1, low: 1)) })
+        var call = Call()
+        for bytes in ([.raise(to: version)] + commands).map({ $0.encoded() }) {
+            for length in 0...bytes.count { bytes.prefix(length).withUnsafeBytes { _ = catalog.apply($0, &call) } }
+        }
+        return catalog
+    }
+
+    private func banningNodes(after crashes: [CrashLedger.Crash], minute: UInt64 = 5) -> [UInt32] {
+        let catalog = self.catalog(after: crashes.map { .crashed($0, summary: []) })
+        return (1...3).filter { !catalog.bans(on: NodeID($0), at: Self.time(minute)).isEmpty }
+    }
+
     private static func time(_ minute: UInt64) -> WallTime { WallTime(nanoseconds: .seconds(60 * minute)) }
 
     @Test func aSkipNeedsAProofOfEveryHolderForThePresentRoster() {
@@ -63,6 +88,59 @@ struct CrashLedgerTests {
         for crash in crashes { _ = ledger.add(crash) }
         #expect(ledger.requests(behind: crashes[1]) == [Fingerprint(of: [1]), Fingerprint(of: [1, 0])])
         #expect(ledger.requests(behind: crashes[2]) == [Fingerprint(of: [2])])
+    }
+
+    @Test func aLackOfMemoryBansARequestOnlyOnItsNodeAndBriefly() {
+        let twice = [self.lackOfMemory(on: 3, run: 1), self.lackOfMemory(on: 3, run: 2)]
+        #expect(self.banningNodes(after: twice, minute: 11) == [3])
+        #expect(self.banningNodes(after: twice, minute: 12) == [])
+        #expect(self.banningNodes(after: twice.map(\.withoutLackOfMemory)) == [])
+        #expect(self.banningNodes(after: [twice[0], self.lackOfMemory(on: 2, run: 2)]) == [])
+        #expect(self.banningNodes(after: [twice[0], self.crash(run: 2, minute: 2)]) == [])
+        #expect(self.banningNodes(after: [1, 2].map { self.lackOfMemory(on: 3, run: $0, isInLog: true) }) == [])
+        #expect(self.banningNodes(after: [1, 2].map { self.crash(run: $0, minute: $0) }) == [1, 2, 3])
+    }
+
+    @Test func aLiftedBanReturnsAfterTwoNewCrashes() {
+        let crashes: [CatalogCommand] = (1...4).map { .crashed(self.crash(run: $0, minute: $0), summary: []) }
+        // The first crash is reported again, as at each start of its node.
+        let history = [
+            crashes[0], crashes[1], .liftBans(on: [Fingerprint(of: [1])]), crashes[0], crashes[2], crashes[3],
+        ]
+        let isBanned = (2...6).map {
+            !self.catalog(after: Array(history.prefix($0))).bans(on: NodeID(1), at: Self.time(5)).isEmpty
+        }
+        #expect(isBanned == [true, false, false, false, true])
+    }
+
+    @Test func theNextReplicaRetriesOnlyWhenTheFirstHasHaltedAgain() {
+        let (first, second) = (NodeID(1), NodeID(2))
+        let asked = [self.halted(1, proof: nil), self.halted(2), .retry([first, second])]
+        #expect(self.outcome(of: asked + [self.halted(1, proof: 6)])?.retrying == [first, second])
+        #expect(self.outcome(of: asked + [.withdrawn(first)])?.retrying == [first, second])
+        #expect(self.outcome(of: asked + [.withdrawn(first), self.halted(1, proof: nil)])?.retrying == [second])
+        #expect(self.outcome(of: asked + [.lossAccepted])?.retrying == [])
+    }
+
+    @Test func whatVersion10AddsIsKeptFromThenOnAndIgnoredBefore() throws {
+        let old: [CatalogCommand] = [
+            .crashed(self.crash(run: 1, minute: 0), summary: []), .halt(self.command, self.halted(1)),
+        ]
+        let testimony = CrashLedger.Testimony(of: NodeID(2), proof: nil, lacksMemory: true)
+        let new: [CatalogCommand] = [
+            .crashed(self.lackOfMemory(on: 3, run: 1), summary: []), .halt(self.command, .halted(testimony)),
+            .halt(self.command, .retry([NodeID(1)])), .liftBans(on: [Fingerprint(of: [1])]),
+        ]
+        #expect(
+            self.catalog(version: 9, after: old + new).snapshot() == self.catalog(version: 9, after: old).snapshot())
+
+        let catalog = self.catalog(after: old + new)
+        let copy = self.catalog(after: [])
+        try catalog.snapshot().withUnsafeBytes { try copy.restore($0) }
+        #expect(copy.crashes == catalog.crashes)
+        #expect(copy.crashes.crashes.map(\.lackedMemory) == [false, true])
+        #expect(copy.crashes[self.command]?.nodesLackingMemory == [NodeID(2)])
+        #expect(copy.crashes[self.command]?.retrying == [NodeID(1)])
     }
 
     @Test(arguments: [8, 9] as [UInt16]) func theCatalogKeepsThemFromVersion9On(version: UInt16) throws {

@@ -30,6 +30,20 @@ import Testing
         self.expect(.unavailable, "no node can serve default")
     }
 
+    @Test func aBanIsNotHealthyAndWhatLosesNothingComesBeforeASkip() {
+        for at in self.reports.indices {
+            self.reports[at].status.bans = [BanInfo(incident: 12, node: 3, seconds_left: 9)]
+        }
+        self.expect(.degraded, "node 3 refuses a request")
+        self.reports[0].status.halted = [
+            HaltedCommand(space: "jobs", index: 5, nodes: [1, 2, 3], needs_operator: true)
+        ]
+        #expect(
+            self.overview().summary.steps.map(\.command) == [
+                "kintsugi space retry jobs", "kintsugi unban 12", "kintsugi space skip jobs --accept-loss",
+            ])
+    }
+
     @Test func anEvictingCacheIsFullOnlyOfWhatItCannotEvict() {
         for at in self.reports.indices {
             self.reports[at].spaces[0].maxmemory = 1000

@@ -109,6 +109,15 @@ def test_an_acknowledged_command_waits_for_a_release_that_runs_it(cluster):
     assert [space.call(node, "GET", COMMAND) for node in NODES] == ["secret"] * 3
 
 
+def test_an_operator_has_each_halted_replica_try_once_more(cluster):
+    halt_after_the_reply(cluster, NODES)
+    assert golden.expect("space retry", cluster.ask("space", "retry", "shop"))["nodes"] == list(NODES)
+    cluster.until("the tries", lambda: cluster.deaths.total() == 3 * len(NODES))
+    cluster.until("the halts", lambda: "halted on nodes 1, 2 and 3" in cluster.say("status"))
+    assert cluster.deaths == dict.fromkeys(NODES, 3)
+    assert quarantine(cluster) == []
+
+
 def test_an_operator_skips_it_and_a_replica_that_had_run_it_rebuilds(cluster):
     space = halt_after_the_reply(cluster, (1, 2))
     with pytest.raises(subprocess.CalledProcessError):

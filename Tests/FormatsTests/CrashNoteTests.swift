@@ -16,6 +16,17 @@ struct CrashNoteTests {
         #expect(note.summary.first == "took SIGILL in the command set at entry 9")
     }
 
+    @Test func theRecordOfAReplayedCommandIsANoteThatProvesNothing() throws {
+        let key = CommandKey(origin: NodeID(1), run: 7, sequence: 8)
+        let command = ReplayedCommand(key, named: "eval", at: 9, in: GroupID(rawValue: 6), space: "jobs")
+        let head = CrashNote.head(build: "0.10.0", run: RunMark(run: 3, token: 4))
+        let text = CrashNote.text(ifKilledIn: command, at: WallTime(nanoseconds: 5), head: head)
+        let note = try CrashNote(Array(text.utf8), at: "note")
+        #expect(note.cause == .killed && note.reaches.isEmpty && note.request == nil)
+        #expect(note.command?.key == key && note.command?.group == command.group)
+        #expect(note.summary.first == "was killed in the command eval in space jobs at entry 9")
+    }
+
     @Test func aNoteThatIsCutShortOrChangedIsRefused() {
         for at in Self.sealed.indices {
             var changed = Self.sealed

@@ -1,6 +1,7 @@
 #define _GNU_SOURCE
 #include "kintsugi_crash.h"
 
+#include <errno.h>
 #include <execinfo.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -66,9 +67,15 @@ void kintsugi_prepare_thread(void) {
     pthread_setspecific(stack_key, stack);
 }
 
+static bool has_word(const kintsugi_work *work, const char *word) {
+    return word && work->length > 0 && memmem(work->bytes, work->length, word, strlen(word));
+}
+
 static __attribute__((noinline)) void trap_on_purpose(const kintsugi_work *work) {
-    const char *word = traps[work->kind];
-    if (word && work->length > 0 && memmem(work->bytes, work->length, word, strlen(word))) __builtin_trap();
+    if (has_word(work, traps[work->kind])) __builtin_trap();
+    // This stands for the kernel's OOM killer. A test gives the memory back by deleting the file.
+    static const char kills[] = "kintsugi-trap-kill";
+    if (work->kind == KINTSUGI_COMMAND && has_word(work, kills) && access(kills, F_OK) == 0) raise(SIGKILL);
 }
 
 void kintsugi_begin_work(const kintsugi_work *work) {
@@ -206,7 +213,7 @@ static void write_all(int file, const char *bytes, size_t length) {
     for (ssize_t count; length > 0 && (count = write(file, bytes, length)) > 0; length -= count) bytes += count;
 }
 
-static void write_note(int number, bool is_own) {
+static void write_note(int number, bool is_own, bool lacks_memory) {
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     char name[17] = {0};
@@ -216,6 +223,7 @@ static void write_note(int number, bool is_own) {
     put_text(settings->head);
     NUMBERS("time", (uint64_t)now.tv_sec * 1000000000 + now.tv_nsec);
     text_line("signal", sigabbrev_np(number));
+    if (is_own && lacks_memory) text_line("cause", "memory");
     text_line("thread", name);
     if (work) describe(work);
     size_t for_log = note_length;
@@ -246,6 +254,8 @@ static void write_note(int number, bool is_own) {
 static void exit_by(int number) { _exit(128 + number); }
 
 static void on_fatal_signal(int number, siginfo_t *info, void *context) {
+    // Swift aborts when an allocation fails, NIO traps, and C may follow the null pointer. All leave malloc's error behind.
+    const bool lacks_memory = errno == ENOMEM;
     static atomic_flag is_dying = ATOMIC_FLAG_INIT;
     if (atomic_flag_test_and_set(&is_dying))
         for (;;) pause();
@@ -255,7 +265,7 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context) {
     signal(SIGALRM, is_init ? exit_by : SIG_DFL);
     alarm(2);
     // A signal from another process is not the fault of the work that it interrupts.
-    write_note(number, info->si_code > 0 || info->si_pid == getpid());
+    write_note(number, info->si_code > 0 || info->si_pid == getpid(), lacks_memory);
     if (is_init && info->si_code <= 0) exit_by(number);
     signal(number, SIG_DFL);
     raise(number);

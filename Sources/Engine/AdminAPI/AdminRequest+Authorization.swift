@@ -26,7 +26,7 @@ extension AdminRequest {
             .files(.dropSnapshot(let space, _)):
             .spaceAdministrator(space: space)
         case .scrub(now: true), .resume, .transfer, .space(.create), .space(.drop), .space(.forceDrop),
-            .space(.recover), .space(.rebuild), .space(.upgrade), .space(.skip), .node(.add),
+            .space(.recover), .space(.rebuild), .space(.upgrade), .space(.skip), .space(.retry), .unban, .node(.add),
             .node(.change), .quarantine, .files(.listKeys), .files(.createKey), .files(.dropKey), .user, .rotateKey,
             .audit:
             .administrator
@@ -51,8 +51,8 @@ extension AdminRequest {
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),
             .space(.forceDrop),
-            .space(.recover), .space(.rebuild), .space(.upgrade), .space(.skip), .node(.add), .quarantine(.show),
-            .quarantine(.drop),
+            .space(.recover), .space(.rebuild), .space(.upgrade), .space(.skip), .space(.retry), .unban, .node(.add),
+            .quarantine(.show), .quarantine(.drop),
             .files(.environment),
             .files(.createKey), .files(.dropKey), .files(.takeSnapshot), .files(.dropSnapshot), .user:
             true

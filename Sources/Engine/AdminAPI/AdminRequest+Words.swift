@@ -24,10 +24,13 @@ extension AdminRequest {
         case ("CA", _): self = .authority(try AuthorityRequest(words: rest))
         case ("BALANCE", 0...1): self = .balance(mode: rest.first?.lowercased())
         case ("AUDIT", 0): self = .audit
+        case ("UNBAN", 1):
+            guard let incident = UInt64(rest[0]) else { throw .refused("no incident has the number '\(rest[0])'") }
+            self = .unban(incident: incident)
         case ("BACKUP", _): self = .backup(try BackupRequest(words: rest))
         default:
             throw .refused(
-                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT [ALL] | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | CA … | AUDIT | BACKUP … | BALANCE [on|leaders|off]"
+                "usage: KINTSUGI STATUS | INCIDENTS [LATEST] | FILES … | NODE … | QUARANTINE … | REPORT [ALL] | RESUME | SCRUB [NOW] | SPACE … | TRANSFER group [node] | USER … | KEY ROTATE | CA … | AUDIT | BACKUP … | BALANCE [on|leaders|off] | UNBAN incident"
             )
         }
     }
@@ -53,6 +56,7 @@ extension AdminRequest {
         case .balance(nil): ["BALANCE"]
         case .balance(let mode?): ["BALANCE", mode]
         case .audit: ["AUDIT"]
+        case .unban(let incident): ["UNBAN", "\(incident)"]
         case .backup(let request): ["BACKUP"] + request.words
         }
     }
@@ -60,7 +64,7 @@ extension AdminRequest {
 
 extension SpaceRequest {
     package static let usage = AdminError.refused(
-        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | UPGRADE name version [DRY-RUN] | SKIP name ACCEPT-LOSS | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
+        "usage: KINTSUGI SPACE LIST | DROP name | PROTECT name | UNPROTECT name | SWAP name… | COPY name | RECOVER name nodes | REBUILD name node | UPGRADE name version [DRY-RUN] | RETRY name | SKIP name ACCEPT-LOSS | ALTER name [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds] | CREATE name [KIND k] [SHARDS n] [STRATEGY s] [COPIES n] [MIN-COPIES n] [MAX-LAG entries,bytes,milliseconds]; the last two with [MAXMEMORY bytes] [MAXMEMORY-POLICY p] [MAX-DISK bytes] [FORCE YES] [EXTENSION name]… [UPDATE-EXTENSION name]… [DROP-EXTENSION name]… [SET name=value]… [LOCALE l] [ALLOW-ROLES YES|NO] [LOGICAL-DECODING YES|NO]"
     )
 
     fileprivate init(words: [String]) throws(AdminError) {
@@ -75,6 +79,7 @@ extension SpaceRequest {
         case ("COPY", 2): self = .copy(name: words[1])
         case ("RECOVER", 3):
             self = .recover(name: words[1], compared: words[2].split(separator: ",").compactMap { Int($0) })
+        case ("RETRY", 2): self = .retry(name: words[1])
         case ("SKIP", 3) where words[2].uppercased() == "ACCEPT-LOSS": self = .skip(name: words[1])
         case ("REBUILD", 3):
             guard let node = Int(words[2]) else { throw Self.usage }
@@ -147,6 +152,7 @@ extension SpaceRequest {
         case .find(let name): ["LIST", name]
         case .copy(let name): ["COPY", name]
         case .recover(let name, let compared): ["RECOVER", name, compared.map { "\($0)" }.joined(separator: ",")]
+        case .retry(let name): ["RETRY", name]
         case .skip(let name): ["SKIP", name, "ACCEPT-LOSS"]
         case .rebuild(let name, let node): ["REBUILD", name, "\(node)"]
         case .upgrade(let name, let version, let isDryRun):

@@ -25,6 +25,8 @@ package enum AdminRequest: Codable, Equatable, Sendable {
     case rotateKey
     case authority(AuthorityRequest)
     case audit
+    /// Lifts the bans that name this incident.
+    case unban(incident: UInt64)
 }
 
 package enum SpaceRequest: Codable, Equatable, Sendable {
@@ -51,6 +53,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case upgrade(name: String, version: Int, isDryRun: Bool)
     /// Accepts the loss of the command that the space has halted before.
     case skip(name: String)
+    /// Has the replicas that have halted try their command again.
+    case retry(name: String)
 }
 
 /// Nil leaves a setting as it is, or at its default.

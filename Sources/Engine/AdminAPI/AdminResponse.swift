@@ -11,7 +11,9 @@ package enum AdminResponse: Equatable, Sendable {
     case spaces(SpaceList)
     case spaceCopy(SpaceCopy)
     case spaceRecovered(SpaceRecovery)
-    case skipped(HaltedCommand)
+    /// The command that is to be skipped, or tried again.
+    case halted(HaltedCommand)
+    case liftedBans(LiftedBans)
     case nodes(NodeList)
     case nodePlan(NodePlan)
     /// The file that a new node starts from. It is text, not JSON, and holds the cluster's secrets.
@@ -55,7 +57,8 @@ package enum AdminResponse: Equatable, Sendable {
         case .spaces(let value): AdminJSON.encode(value)
         case .spaceCopy(let value): AdminJSON.encode(value)
         case .spaceRecovered(let value): AdminJSON.encode(value)
-        case .skipped(let value): AdminJSON.encode(value)
+        case .halted(let value): AdminJSON.encode(value)
+        case .liftedBans(let value): AdminJSON.encode(value)
         case .nodes(let value): AdminJSON.encode(value)
         case .nodePlan(let value): AdminJSON.encode(value)
         case .joinFile(let text): Array(text.utf8)
@@ -93,7 +96,7 @@ package enum AdminResponse: Equatable, Sendable {
         case .userSecrets, .keyRotation, .authority, .backupStatus, .archive: false
         case .report, .reports, .quarantineContents, .filesUsage, .fileCopies, .accessKeys, .snapshots: true
         case .scrub, .resumed, .transfer, .spaceCopy, .spaceRecovered, .nodePlan, .joinFile, .incidents, .quarantine,
-            .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot, .skipped:
+            .replayed, .quarantineDropped, .filesEnvironment, .accessKey, .snapshot, .halted, .liftedBans:
             false
         }
     }

@@ -136,6 +136,8 @@ package struct NodeStatus: Codable, Equatable, Sendable {
     package var unserved: [String]?
     /// In the whole cluster. Missing if there are none.
     package var halted: [HaltedCommand]?
+    /// In the whole cluster. Missing if there are none.
+    package var bans: [BanInfo]?
     /// If it waits because its disk is an older copy: what the operator can do.
     @Nullable package var rolled_back: String?
 

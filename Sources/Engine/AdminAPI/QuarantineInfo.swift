@@ -62,20 +62,3 @@ package struct QuarantineDrop: Codable, Equatable, Sendable {
 
     package init(dropped: String) { self.dropped = dropped }
 }
-
-/// A command that replicas have halted before, because it crashes them.
-package struct HaltedCommand: Codable, Equatable, Sendable {
-    package var space: String
-    /// Of its entry.
-    package var index: UInt64
-    package var nodes: [Int]
-    /// Every running replica has halted, and they cannot prove that it is safe to skip.
-    package var needs_operator: Bool
-
-    package init(space: String, index: UInt64, nodes: [Int], needs_operator: Bool) {
-        self.space = space
-        self.index = index
-        self.nodes = nodes
-        self.needs_operator = needs_operator
-    }
-}

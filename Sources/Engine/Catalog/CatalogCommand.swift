@@ -42,6 +42,8 @@ package enum CatalogCommand: Sendable {
     case halt(CrashLedger.Command, CrashLedger.Change)
     case facts(Ledger.Report)
     case closeIncidents([Ledger.Closure])
+    /// From version 10 on.
+    case liftBans(on: [Fingerprint])
 
     /// A command's first byte. The numbers are in the log for ever.
     enum Opcode: UInt8 {
@@ -71,6 +73,9 @@ package enum CatalogCommand: Sendable {
         case halt = 26
         case facts = 27
         case closeIncidents = 28
+        /// As `crashed`, of a crash for lack of memory.
+        case ranOutOfMemory = 29
+        case liftBans = 30
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -91,6 +96,7 @@ package enum CatalogCommand: Sendable {
             case .alterWithReads: .readLeases
             case .crashed, .halt: .crashContainment
             case .facts, .closeIncidents: .ledgerFacts
+            case .ranOutOfMemory, .liftBans: .memoryCrashes
             }
         }
     }
@@ -120,7 +126,8 @@ package enum CatalogCommand: Sendable {
         case .swap: .swap
         case .protect: .protect
         case .setDiskQuota: .setDiskQuota
-        case .crashed: .crashed
+        case .crashed(let crash, _): crash.lackedMemory ? .ranOutOfMemory : .crashed
+        case .liftBans: .liftBans
         case .halt: .halt
         case .facts: .facts
         case .closeIncidents: .closeIncidents
@@ -184,6 +191,8 @@ package enum CatalogCommand: Sendable {
         case .halt(let command, let change):
             command.encode(into: &out)
             change.encode(into: &out)
+        case .liftBans(let requests):
+            out.list(requests) { $1.encode(into: &$0) }
         case .raise(let version):
             out.put(version)
         }

@@ -78,7 +78,9 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 self.openLedger(at: call.time)
             case .place: self.place(&reader)
             case .layout: self.changeLayout(&reader)
-            case .crashed: self.addCrash(&reader, at: call.time)
+            case .crashed: self.addCrash(&reader, lackedMemory: false, at: call.time)
+            case .ranOutOfMemory: self.addCrash(&reader, lackedMemory: true, at: call.time)
+            case .liftBans: self.crashes.liftBans(on: reader.list { Fingerprint(&$0) } ?? [])
             case .halt: self.changeHalt(&reader)
             case .backups: call.reply.append(contentsOf: self.backups.apply(command))
             case .changeNodes:
@@ -146,14 +148,16 @@ package final class CatalogMachine: StateMachine, DigestedState {
         self.layout.follow(self.register, self.spaces)
     }
 
-    private func addCrash(_ reader: inout FieldReader, at time: WallTime) {
-        guard let crash = CrashLedger.Crash(&reader), let summary = reader.list({ $0.text() }), self.crashes.add(crash)
-        else { return }
+    private func addCrash(_ reader: inout FieldReader, lackedMemory: Bool, at time: WallTime) {
+        guard var crash = CrashLedger.Crash(&reader), let summary = reader.list({ $0.text() }) else { return }
+        crash.lackedMemory = lackedMemory
+        guard self.crashes.add(crash) else { return }
         CatalogCommand.report(crash.incident(summary, reportedAt: time)).encoded().withUnsafeBytes { _ = self.take($0) }
     }
 
     private func changeHalt(_ reader: inout FieldReader) {
         guard let command = CrashLedger.Command(&reader), let change = CrashLedger.Change(&reader) else { return }
+        guard self.version >= change.feature.version else { return }
         self.crashes.apply(change, to: command, heldBy: self.holders(of: command.group))
         if change == .skipped { self.tails.keep(skipped: command) }
     }

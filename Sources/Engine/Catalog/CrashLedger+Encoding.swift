@@ -2,6 +2,9 @@ import Replication
 
 /// A list of crashes, and a list of cases. A case is its command, a list of testimonies, u8 permission or 0, and u8 1 if
 /// it is skipped.
+///
+/// What version 10 has added follows only if there is any: the positions of the crashes that lacked memory, and for each case
+/// the nodes that lack memory and those that are to try again.
 extension CrashLedger {
     func encode(into out: inout FieldWriter) {
         out.list(self.crashes) { $1.encode(into: &$0) }
@@ -10,6 +13,14 @@ extension CrashLedger {
             out.list(subject.halted) { $1.encode(into: &$0) }
             out.put(subject.permission?.rawValue ?? 0)
             out.put(UInt8(subject.isSkipped ? 1 : 0))
+        }
+        let crashesForMemory = self.crashes.indices.filter { self.crashes[$0].lackedMemory }
+        let hasNewCases = self.cases.contains { !$0.nodesLackingMemory.isEmpty || !$0.retrying.isEmpty }
+        guard hasNewCases || !crashesForMemory.isEmpty else { return }
+        out.list(crashesForMemory) { $0.put(UInt16($1)) }
+        for subject in self.cases {
+            out.put(subject.nodesLackingMemory)
+            out.put(subject.retrying)
         }
     }
 
@@ -22,7 +33,18 @@ extension CrashLedger {
                 command: command, halted: halted, permission: Permission(rawValue: permission),
                 isSkipped: isSkipped == 1)
         }
-        guard let crashes = reader.list({ Crash(&$0) }), let cases = reader.list(subject) else { return nil }
+        guard var crashes = reader.list({ Crash(&$0) }), var cases = reader.list(subject) else { return nil }
+        if !reader.isAtEnd {
+            guard let positions = reader.list({ $0.take(UInt16.self) }) else { return nil }
+            for at in crashes.indices { crashes[at].lackedMemory = positions.contains(UInt16(at)) }
+            for at in cases.indices {
+                guard let lacking = reader.nodes(), let retrying = reader.nodes() else { return nil }
+                cases[at].halted = cases[at].halted.map {
+                    Testimony(of: $0.node, proof: $0.proof, lacksMemory: lacking.contains($0.node))
+                }
+                cases[at].retrying = retrying
+            }
+        }
         self.init(crashes: crashes, cases: cases)
     }
 }
@@ -79,19 +101,21 @@ extension CrashLedger.Testimony {
     }
 }
 
-/// u8 kind, and a testimony, of which some kinds need only the node or nothing.
+/// u8 kind, and a testimony, of which some kinds need only the node or nothing. A retry's nodes follow.
 extension CrashLedger.Change {
     func encode(into out: inout FieldWriter) {
         let (kind, node, proof): (UInt8, NodeID, UInt64?) =
             switch self {
-            case .halted(let testimony): (1, testimony.node, testimony.proof)
+            case .halted(let testimony): (testimony.lacksMemory ? 6 : 1, testimony.node, testimony.proof)
             case .withdrawn(let node): (2, node, nil)
             case .resumed(let node): (3, node, nil)
             case .lossAccepted: (4, NodeID(0), nil)
             case .skipped: (5, NodeID(0), nil)
+            case .retry: (7, NodeID(0), nil)
             }
         out.put(kind)
         CrashLedger.Testimony(of: node, proof: proof).encode(into: &out)
+        if case .retry(let nodes) = self { out.put(nodes) }
     }
 
     init?(_ reader: inout FieldReader) {
@@ -102,8 +126,25 @@ extension CrashLedger.Change {
         case 3: self = .resumed(testimony.node)
         case 4: self = .lossAccepted
         case 5: self = .skipped
+        case 6: self = .halted(CrashLedger.Testimony(of: testimony.node, proof: testimony.proof, lacksMemory: true))
+        case 7:
+            guard let nodes = reader.nodes() else { return nil }
+            self = .retry(nodes)
         default: return nil
         }
+    }
+}
+
+/// u64 length and u64 hash.
+extension Fingerprint {
+    func encode(into out: inout FieldWriter) {
+        out.put(self.length)
+        out.put(self.hash)
+    }
+
+    init?(_ reader: inout FieldReader) {
+        guard let words = reader.words(2) else { return nil }
+        self.init(length: words[0], hash: words[1])
     }
 }
 

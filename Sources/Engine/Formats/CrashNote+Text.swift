@@ -9,6 +9,22 @@ extension CrashNote {
         "\(Self.title)\nrelease: \(build)\nrun: \(run.run) \(run.token)\n"
     }
 
+    /// The whole note of a run that is killed in this command.
+    package static func text(ifKilledIn command: ReplayedCommand, at time: WallTime, head: String) -> String {
+        let key = command.key
+        let fields = """
+            \(head)time: \(time.nanoseconds)
+            cause: killed
+            work: command
+            name: \(command.name)
+            space: \(command.space)
+            index: \(command.index)
+            command: \(command.group.rawValue) \(key.origin.rawValue) \(key.run) \(key.sequence)
+
+            """
+        return "\(fields)checksum: \(Fingerprint(of: fields.utf8).hash)\n"
+    }
+
     /// - Parameter path: within the data directory.
     package init(_ bytes: [UInt8], at path: String) throws(MalformedBytes) {
         let lines = bytes.split(separator: UInt8(ascii: "\n"))
@@ -44,11 +60,22 @@ extension CrashNote {
             let point = LogPoint(LogPosition(term: row[1], index: row[2]), offset: UInt32(clamping: row[3]))
             self.reaches[GroupID(rawValue: row[0])] = Reach(point, rosterVersion: row[4])
         }
+        let ending: String
+        switch text("cause") {
+        case "memory":
+            self.cause = .failedAllocation
+            ending = "ran out of memory"
+        case "killed":
+            self.cause = .killed
+            ending = "was killed"
+        default:
+            ending = "took SIG" + (text("signal") ?? "")
+        }
         let phrases: KeyValuePairs = [
-            "signal": "took SIG", "work": " in the ", "name": " ", "user": " of user ", "space": " in space ",
+            "work": " in the ", "name": " ", "user": " of user ", "space": " in space ",
             "index": " at entry ",
         ]
-        let cause = phrases.compactMap { field, phrase in text(field).map { phrase + $0 } }.joined()
+        let cause = ending + phrases.compactMap { field, phrase in text(field).map { phrase + $0 } }.joined()
         self.summary = [cause, "left the note \(path)"].map { String(decoding: $0.utf8.prefix(180), as: UTF8.self) }
     }
 }

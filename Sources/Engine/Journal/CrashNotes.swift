@@ -28,6 +28,20 @@ package struct CrashNotes {
         }
     }
 
+    /// Marks this run's replay as unfinished. If the run before was killed in a command that it had recorded, that record
+    /// becomes its note.
+    package func beginReplay(of run: RunMark, build: String) -> ReplayFile {
+        let path = self.path + "/replay"
+        let record = try? Files.read(path, limit: ReplayFile.recordBytes)
+        if let record, let note = try? CrashNote(record, at: path) {
+            let name = "run-\(note.run.run).txt"
+            // The signal handler's note says more.
+            if !self.names.contains(name) { rename(path, "\(self.path)/\(name)") }
+        }
+        if let file = try? Files.open(path, O_WRONLY | O_CREAT | O_TRUNC) { close(file) }
+        return ReplayFile(path: path, head: CrashNote.head(build: build, run: run), wasInterrupted: record != nil)
+    }
+
     /// Has this process leave a note if it crashes. The room for it is taken now, as the disk may be full by then.
     package func record(_ run: RunMark, build: String, allowsTraps: Bool) {
         for name in self.names.dropLast(Self.maxNotes) { unlink("\(self.path)/\(name)") }

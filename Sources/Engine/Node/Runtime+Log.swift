@@ -153,6 +153,7 @@ extension Runtime {
             self.logger.warning(
                 "a command is skipped: see `kintsugi quarantine list`",
                 metadata: self.about(group, ["index": "\(index)"]))
+        case .bansChanged(let bans) where bans.isEmpty: self.logger.notice("no request is refused any more")
         case .bansChanged(let bans):
             self.logger.notice("requests that have crashed nodes are refused", metadata: ["requests": "\(bans.count)"])
         case .diskSlow(true): self.logger.warning("the disk is much slower than the other nodes': they take over")

@@ -159,10 +159,12 @@ final class Runtime {
         }
         var detector = FailureDetector.Options()
         detector.sickAfter = .milliseconds(UInt64(parts.configuration.sickAfterMilliseconds))
+        let replay = parts.replay?.makeRecorder { [snapshots = parts.snapshots] in snapshots.perform($0) }
         let crashes = parts.crashNotes.map {
             CrashHistory(
                 of: parts.identity.node, notes: $0, build: parts.configuration.build,
-                previousRun: parts.identity.history.marks.dropLast().last, makeRecorder: SignalRecorder.init)
+                previousRun: parts.identity.history.marks.dropLast().last, replay: replay,
+                makeRecorder: SignalRecorder.init)
         }
         self.core = NodeCore(
             core, recovered: parts.groups, detector: FailureDetector(detector), crashes: crashes, now: Clock.now)

@@ -164,6 +164,7 @@ package final class Server: Sendable {
         let nodes = directory.present
         let crashes = configuration.ownsProcess ? CrashNotes(in: directory.path) : nil
         crashes?.record(identity.history.last, build: configuration.build, allowsTraps: configuration.allowsTraps)
+        let replay = crashes?.beginReplay(of: identity.history.last, build: configuration.build)
         var local = LocalPeer(
             cluster: identity.cluster, member: identity.member,
             history: identity.history, key: nodes.key,
@@ -260,6 +261,7 @@ package final class Server: Sendable {
             serverLoop: servers)
         start.damageAtStart = damage
         start.crashNotes = crashes?.read()
+        start.replay = replay
         start.room = gauge.room(around: directory.path)
         for (name, bytes) in snapshots.tails() {
             do { start.keptTails.append(KeptTail(name: name, try Quarantine.decode(bytes))) } catch {
@@ -337,6 +339,9 @@ package final class Server: Sendable {
             // It refers to the runtime. A server leaves its state to the kernel, because freeing it would delay the exit.
             if !configuration.ownsProcess { runtime.value.onReady = nil }
         }.hop(to: servers).get()
+        // A node that exits just before the kernel would kill it for memory counts as killed.
+        if case .failed = outcome { return outcome }
+        replay?.forgetCommand()
         return outcome
     }
 
@@ -414,6 +419,7 @@ struct StartParts: Sendable {
     var damageAtStart: [Rot] = []
     /// Nil if this process leaves none.
     var crashNotes: [CrashNote]?
+    var replay: ReplayFile?
     var restoration: Restoration?
     /// Measured before the core loop runs, which must not wait for the disk.
     var room = DiskRoom.unlimited

@@ -55,17 +55,17 @@ package struct Fingerprint: Hashable, Sendable, BitwiseCopyable {
     }
 }
 
-/// A request that all nodes refuse, because two have died on it.
+/// A request that a node refuses, because of two crashes on it.
 package struct Ban: Equatable, Sendable {
     package var request: Fingerprint
     package var until: WallTime
     /// For the client.
     package var reason: String
 
-    package init(on request: Fingerprint, until: WallTime, incident: UInt64) {
+    package init(on request: Fingerprint, until: WallTime, reason: String) {
         self.request = request
         self.until = until
-        self.reason = "this request has crashed a node twice, and is refused for an hour: see incident \(incident)"
+        self.reason = reason
     }
 }
 
@@ -80,6 +80,15 @@ extension [Ban] {
 
 /// What a run left behind when it crashed.
 package struct CrashNote: Sendable {
+    package enum Cause: Sendable {
+        case bug
+        /// The host does not overcommit, or the process has a limit.
+        case failedAllocation
+        /// No handler ran, as when the kernel kills for memory. The note is what a `ReplayRecorder` had last.
+        case killed
+    }
+
+    package var cause = Cause.bug
     package var build: String
     package var run: RunMark
     package var time: WallTime

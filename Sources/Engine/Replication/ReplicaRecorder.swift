@@ -8,6 +8,32 @@ package protocol ReplicaRecorder: AnyObject {
     func record(name: String)
 }
 
+/// Keeps how a node's replay is going where it outlives SIGKILL. The replay is over when the replicas have applied all that
+/// earlier runs can have applied.
+package protocol ReplayRecorder: AnyObject {
+    /// Whether the run before this one ended before its replay was over.
+    var wasInterrupted: Bool { get }
+    /// The command that is under way, if any. It may wait for the disk.
+    func record(_ command: ReplayedCommand?)
+    func finish()
+}
+
+package struct ReplayedCommand {
+    package var group: GroupID
+    package var space: String
+    package var key: CommandKey
+    package var index: LogIndex
+    package var name: StaticString
+
+    package init(_ key: CommandKey, named name: StaticString, at index: LogIndex, in group: GroupID, space: String) {
+        self.group = group
+        self.space = space
+        self.key = key
+        self.index = index
+        self.name = name
+    }
+}
+
 /// One call of a state machine.
 package struct MachineWork {
     package var bytes: UnsafeRawBufferPointer

@@ -6,7 +6,7 @@ extension Situation {
     var verdict: Verdict {
         let findings: [[Finding]] = [
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
-            self.findingsOnData, self.findingsOnCatchUps,
+            self.findingsOnBans, self.findingsOnSkips, self.findingsOnData, self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
             self.findingsOnClones, self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
         ]
@@ -177,14 +177,42 @@ extension Situation {
 
     private var findingsOnHalts: [Finding] {
         (self.own.status.halted ?? []).map { command in
-            let problem = "\(command.space) has halted on \(named(command.nodes)), before a command that crashes nodes"
+            let effect = command.lacking_memory == nil ? "that crashes nodes" : "for which memory has run out"
+            let problem = "\(command.space) has halted on \(named(command.nodes)), before a command \(effect)"
             guard command.needs_operator else { return Finding(problem) }
+            let detail =
+                command.lacking_memory == nil
+                ? "Start the nodes that are down, or install a release that can run it. If the cause is gone, try it again."
+                : "Start the nodes that are down, or add memory. The replicas try again by themselves, or at once with this command."
             let remedy = Answer(
-                title: "Get \(command.space) past entry \(command.index)",
-                detail:
-                    "Start the nodes that are down, or install a release that can run it. Otherwise skip it, although it may have been acknowledged.",
-                command: "kintsugi space skip \(command.space) --accept-loss")
+                title: "Get \(command.space) past entry \(command.index)", detail: detail,
+                command: "kintsugi space retry \(command.space)")
             return Finding(problem, remedy: remedy)
+        }
+    }
+
+    private var findingsOnBans: [Finding] {
+        (self.own.status.bans ?? []).map { ban in
+            let problem =
+                ban.node.map { "node \($0) refuses a request on which it has run out of memory twice" }
+                ?? "all nodes refuse a request that has crashed a node twice"
+            let remedy = Answer(
+                title: "See incident \(ban.incident)",
+                detail:
+                    "The ban ends by itself within \(counted(ban.seconds_left / 60 + 1, "minute")). If the cause is gone, lift it.",
+                command: "kintsugi unban \(ban.incident)")
+            return Finding(problem, remedy: remedy)
+        }
+    }
+
+    /// They follow the remedies that lose nothing.
+    private var findingsOnSkips: [Finding] {
+        (self.own.status.halted ?? []).filter(\.needs_operator).map { command in
+            let remedy = Answer(
+                title: "If nothing else helps, skip that command",
+                detail: "It goes to the quarantine, although it may have been acknowledged.",
+                command: "kintsugi space skip \(command.space) --accept-loss")
+            return Finding("the replicas of \(command.space) cannot skip their command by themselves", remedy: remedy)
         }
     }
 

@@ -38,7 +38,10 @@ public struct KintsugiCommand: ParsableCommand {
         ("Work with data", [FilesCommand.self, MountCommand.self, DatabaseCommand.self]),
         (
             "Repair",
-            [RecoverCommand.self, ResumeCommand.self, ScrubCommand.self, QuarantineCommand.self, JournalCommand.self]
+            [
+                RecoverCommand.self, ResumeCommand.self, ScrubCommand.self, QuarantineCommand.self, UnbanCommand.self,
+                JournalCommand.self,
+            ]
         ),
         (
             "Try and test",

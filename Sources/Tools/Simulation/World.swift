@@ -186,7 +186,9 @@ package final class World {
         self.faults.clocks.drawDrifts()
         self.trial = SlownessTrial(self)
         if self.trial != nil { self.sickAfter = FailureDetector.Options().sickAfter }
-        if self.options.faults[.trap] + self.options.faults[.latentTrap] > 0 { self.traps = SimulatedTraps(self) }
+        if [FaultKind.trap, .latentTrap, .lackOfMemory].contains(where: { self.options.faults[$0] > 0 }) {
+            self.traps = SimulatedTraps(self)
+        }
         self.archive = self.options.archive.map { SimulatedArchive(self, $0) }
         for node in self.nodes { self.queue.add(.start(node.index, life: 0), at: self.random.below(30_000_000)) }
         for load in self.loads { load.begin() }

@@ -47,6 +47,7 @@ extension AdminService {
             self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }
         case .copy(let name): completion(self.copy(of: name))
         case .skip(let name): self.skip(in: name, completion)
+        case .retry(let name): self.retry(in: name, completion)
         case .upgrade(let name, _, _): completion(.failure(.refused("'\(name)' is no space of kind postgres")))
         case .rebuild(let name, _):
             completion(

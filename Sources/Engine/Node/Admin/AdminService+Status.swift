@@ -54,6 +54,7 @@ extension AdminService {
         if self.core.disks.slowDisk.isSlow { status.is_disk_slow = true }
         status.floating_address = node.configuration.floatingAddress
         status.halted = self.haltedCommands
+        status.bans = self.bans
         if node.configuration.tls?.lack != nil { status.lacks_certificate = true }
         return status
     }

@@ -38,6 +38,7 @@ package struct AdminService {
         case .rotateKey: self.rotateKey(audit, completion)
         case .authority(let request): self.handle(request, audit, completion)
         case .balance(let mode): self.balance(mode, completion)
+        case .unban(let incident): self.liftBans(of: incident, completion)
         case .audit: self.listAudit(completion)
         case .backup(let request): self.handle(request, completion)
         }

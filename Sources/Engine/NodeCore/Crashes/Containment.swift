@@ -1,7 +1,7 @@
 package import Catalog
 import Formats
 import PageStore
-import Replication
+package import Replication
 
 /// Keeps a request that crashes its node from stopping the cluster (docs/decisions/0065-contained-crashes.md).
 ///
@@ -11,6 +11,7 @@ import Replication
 /// | the catalog's permission to skip | proposes the skip entry, if it leads |
 /// | that entry agreed | leaves the command out, and goes on |
 /// | that its program is another one | withdraws its testimony, and tries the command again |
+/// | an operator's request, or the end of its pause for lack of memory | does the same |
 package final class Containment: CorePart {
     private static let pauseBeforeAsking = Nanoseconds.milliseconds(500)
     /// Halted replicas cannot confirm the snapshot that they wait for.
@@ -33,6 +34,7 @@ package final class Containment: CorePart {
     }
 
     private var ledger: CrashLedger { self.catalog.crashes }
+    private var knowsLackOfMemory: Bool { self.table.hasAgreed(on: .memoryCrashes) }
     private var me: NodeID { self.configuration.me.node }
 
     init(
@@ -69,6 +71,18 @@ package final class Containment: CorePart {
 
     private func holders(of group: GroupID) -> [NodeID] { self.catalog.holders(of: group).nodes }
 
+    package func maySkip(_ command: CrashLedger.Command) -> Bool { self.ledger[command]?.maySkip == true }
+
+    /// Of the whole cluster.
+    package func banningCrashes(at now: WallTime) -> [(crash: CrashLedger.Crash, incident: UInt64)] {
+        self.catalog.banningCrashes(at: now)
+    }
+
+    /// The nodes that can be asked to try the command again.
+    package func runningNodes(haltedIn subject: CrashLedger.Case) -> [NodeID] {
+        subject.halted.map(\.node).filter(self.roster.isUp)
+    }
+
     // MARK: Following the catalog
 
     func opened(_ group: Group) {
@@ -78,7 +92,7 @@ package final class Containment: CorePart {
     }
 
     func followCatalog() {
-        self.bans = self.catalog.bans(at: self.wall)
+        self.bans = self.catalog.bans(on: self.me, at: self.wall)
         for group in self.table.groups { self.inform(group) }
     }
 
@@ -89,7 +103,7 @@ package final class Containment: CorePart {
         guarded.follow(
             suspects: self.history.suspects(in: group.id, by: self.ledger),
             rosterVersion: self.catalog.holders(of: group.id).version)
-        if let name = self.table.space(of: group.id)?.name { guarded.recorder.record(name: name) }
+        if let name = self.table.space(of: group.id)?.name { guarded.follow(nameOfSpace: name) }
         guard guarded.suspects != before || guarded.needsReadIndex else { return }
         group.isDue = true
         self.effects.wantsTurn = true
@@ -184,7 +198,7 @@ package final class Containment: CorePart {
 
     /// Only a replica that has not run a command may have it skipped, because the others will need its state.
     private func lead(_ group: Group, haltedBefore command: CrashLedger.Command) {
-        if self.ledger[command]?.maySkip == true { return self.proposeSkip(of: command.key, in: group) }
+        if self.maySkip(command) { return self.proposeSkip(of: command.key, in: group) }
         guard let first = self.cases(holdingUp: group.id).first, first.maySkip, !group.replica.isTransferring,
             let node = first.halted.map(\.node).first(where: { $0 != self.me && self.roster.isUp($0) })
         else { return }
@@ -216,6 +230,39 @@ package final class Containment: CorePart {
         }
     }
 
+    /// Call it only while no report is under way. Otherwise:
+    ///
+    /// 1. This node's testimony is on its way to the catalog, and so does not bind the replica yet.
+    /// 2. The replica runs the command, and answers its client.
+    /// 3. The testimony arrives, and completes the proof that nobody got past the command.
+    private func considerRetry(in group: Group) {
+        guard let command = group.halt?.command, let reason = self.history.reasonToHalt(before: command) else { return }
+        let subject = self.ledger[command]
+        // Nodes take turns across all commands and spaces, since two that die together can cost the cluster its majority.
+        let halted = self.ledger.cases.flatMap(\.halted).map(\.node)
+        let running = self.table.nodes.map(\.node).filter(self.roster.isUp)
+        group.halt?.retryPause.follow(halted: halted, running: running, now: self.now)
+        // Another replica's state gets it past the command without any risk.
+        guard subject?.maySkip != true, group.incoming == nil else { return }
+
+        // A node that is first in line and has no testimony has just tried.
+        var isDue = subject?.retrying.first == self.me && subject?.testimony(of: self.me) != nil
+        if !isDue, case .lackOfMemory(let deaths) = reason {
+            isDue = group.halt?.retryPause.isOver(for: self.me, afterDeaths: deaths, now: self.now) == true
+        }
+        guard isDue else { return }
+        self.history.allowRetry(of: command)
+        self.inform(group)
+    }
+
+    /// From then on, a kill is not blamed on a command of the replay.
+    private func considerFinishingReplay() {
+        guard let replay = self.history.replay, !replay.isFinished, self.table.followed.isCurrent else { return }
+        guard self.table.groups.allSatisfy({ $0.crashGuard?.isReplayed(by: $0.appliedIndex) ?? true }) else { return }
+        replay.finish()
+        for group in self.table.groups { group.crashGuard?.trace = nil }
+    }
+
     // MARK: Reports
 
     private func bookIncident(_ halt: Halt, of group: Group) {
@@ -224,10 +271,11 @@ package final class Containment: CorePart {
         else { return }
         group.halt?.isBooked = true
         let (name, index) = (self.table.space(of: group.id)?.name ?? "\(group.id)", group.appliedIndex + 1)
+        let cause = halt.command.map(self.lacksMemory) == true ? ", for lack of memory" : ""
         let action =
             halt.command == nil
             ? "\(name) is rebuilt, as it had run the command that entry \(index) skips"
-            : "\(name) halted before a command of entry \(index)"
+            : "\(name) halted before a command of entry \(index)\(cause)"
         self.book.damaged(.halted)
         self.book.repaired(.halted, bytes: 0, action: action)
     }
@@ -237,6 +285,7 @@ package final class Containment: CorePart {
         if !self.table.isCatalogCurrent, self.table.catalogQuestion == .none {
             self.confirmer.askWhetherCatalogIsCurrent()
         }
+        self.considerFinishingReplay()
         if self.bans.contains(where: { $0.until <= self.wall }) { self.followCatalog() }
         guard self.hasHalted || self.history.hasUnreported || !self.skipped.isEmpty || !self.ledger.cases.isEmpty
         else { return }
@@ -260,9 +309,12 @@ package final class Containment: CorePart {
             let action = "the command of entry \(command.index) is skipped, and kept as q-\(item.number)"
             self.book.repaired(.halted, bytes: 0, action: action)
         }
+        if self.hasHalted {
+            for group in self.table.groups { self.considerRetry(in: group) }
+        }
         let halted = self.hasHalted ? self.table.groups.compactMap { $0.halt?.command } : []
         let commands = self.ledger.cases.filter { !$0.isSkipped }.map(\.command)
-        var reports = self.history.takeReports(lacking: self.ledger)
+        var reports = self.history.takeReports(lacking: self.ledger, knowsLackOfMemory: self.knowsLackOfMemory)
         for command in commands + (halted + self.skipped).filter({ self.ledger[$0] == nil }) {
             if let change = self.change(to: command) { reports.append(.halt(command, change)) }
         }
@@ -281,15 +333,21 @@ package final class Containment: CorePart {
             }
             return told != nil && isPast ?? true ? .resumed(self.me) : nil
         }
-        guard self.history.isFatal(command) || known?.maySkip == true else {
+        guard self.history.reasonToHalt(before: command) != nil || known?.maySkip == true else {
             return told == nil ? nil : .withdrawn(self.me)
         }
         // A failover may still truncate an entry that is not agreed.
         guard command.index <= group.replica.agreedIndex, self.holders(of: group.id).contains(self.me) else {
             return nil
         }
-        let testimony = CrashLedger.Testimony(of: self.me, proof: group.crashGuard?.proof(before: command.point))
+        let testimony = CrashLedger.Testimony(
+            of: self.me, proof: group.crashGuard?.proof(before: command.point),
+            lacksMemory: self.knowsLackOfMemory && self.lacksMemory(for: command))
         return testimony == told ? nil : .halted(testimony)
+    }
+
+    private func lacksMemory(for command: CrashLedger.Command) -> Bool {
+        if case .lackOfMemory = self.history.reasonToHalt(before: command) { true } else { false }
     }
 
     func checkInvariants() throws(BrokenInvariant) {

@@ -5,8 +5,9 @@ package import Replication
 package struct CrashHistory {
     private let node: NodeID
     private let makeRecorder: (GroupID) -> any ReplicaRecorder
-    /// Those on which this very program has trapped twice.
-    private var fatal: [GroupID: Set<CommandKey>] = [:]
+    private var fatal: FatalCommands
+    /// Nil if a kill leaves no trace.
+    let replay: ReplayTrace?
     /// Until their groups are opened. They record from the start, in case this run crashes before that.
     private var inherited: [GroupID: ReplicaGuard] = [:]
     private var unreported: [CrashNote]
@@ -14,33 +15,41 @@ package struct CrashHistory {
 
     /// - Parameter previousRun: only its note proves anything. After an older one, a run has ended without a note.
     package init(
-        of node: NodeID, notes: [CrashNote], build: String, previousRun: RunMark?,
+        of node: NodeID, notes: [CrashNote], build: String, previousRun: RunMark?, replay: (any ReplayRecorder)?,
         makeRecorder: @escaping (GroupID) -> any ReplicaRecorder
     ) {
         self.node = node
         self.makeRecorder = makeRecorder
-        self.unreported = notes
-        let commands = notes.filter { $0.build == build }.compactMap(\.command)
-        for command in commands where commands.count(where: { $0 == command }) >= 2 {
-            self.fatal[command.group, default: []].insert(command.key)
-        }
+        self.fatal = FatalCommands(notes: notes, build: build, previousRun: previousRun)
+        self.replay = replay.map(ReplayTrace.init)
+        // The ledger learns of a kill from the peers, and an operator may have sent it.
+        self.unreported = notes.filter { $0.cause != .killed }
         for (group, reach) in notes.first(where: { $0.run == previousRun })?.reaches ?? [:] {
-            self.inherited[group] = ReplicaGuard(makeRecorder(group), inheriting: reach)
+            self.inherited[group] = ReplicaGuard(of: group, makeRecorder(group), inheriting: reach)
         }
     }
 
     mutating func makeGuard(for group: GroupID) -> ReplicaGuard {
-        self.inherited.removeValue(forKey: group) ?? ReplicaGuard(self.makeRecorder(group), inheriting: nil)
+        let inherited = self.inherited.removeValue(forKey: group)
+        let guarded = inherited ?? ReplicaGuard(of: group, self.makeRecorder(group), inheriting: nil)
+        if self.replay?.isRecording == true { guarded.trace = self.replay }
+        return guarded
     }
 
-    func isFatal(_ command: CrashLedger.Command) -> Bool { self.fatal[command.group]?.contains(command.key) == true }
+    /// Nil if this node has no reason of its own to stop before the command.
+    func reasonToHalt(before command: CrashLedger.Command) -> FatalCommands.Reason? {
+        self.fatal.reason(for: command.key, in: command.group)
+    }
+
+    /// A testimony still binds, until the catalog has its withdrawal.
+    mutating func allowRetry(of command: CrashLedger.Command) { self.fatal.forget(command.key, in: command.group) }
 
     /// A testimony binds every later run, whatever its program, and even if its disk is new.
     func suspects(in group: GroupID, by ledger: CrashLedger) -> Set<CommandKey> {
         let binding = ledger.cases.filter {
             $0.command.group == group && ($0.maySkip || $0.testimony(of: self.node) != nil)
         }
-        return Set(binding.map(\.command.key)).union(self.fatal[group] ?? [])
+        return Set(binding.map(\.command.key)).union(self.fatal.keys(in: group))
     }
 
     // MARK: Reports
@@ -51,10 +60,13 @@ package struct CrashHistory {
     var delaysService: Bool { self.hasUnreported && self.timesReported < 2 }
 
     /// Call it when no earlier report is under way.
-    mutating func takeReports(lacking ledger: CrashLedger) -> [CatalogCommand] {
+    mutating func takeReports(lacking ledger: CrashLedger, knowsLackOfMemory: Bool) -> [CatalogCommand] {
         let node = self.node
         self.unreported.removeAll { ledger.has(CrashLedger.Crash(of: node, $0)) }
         self.timesReported += 1
-        return self.unreported.map { .crashed(CrashLedger.Crash(of: node, $0), summary: $0.summary) }
+        return self.unreported.map { note in
+            let crash = CrashLedger.Crash(of: node, note)
+            return .crashed(knowsLackOfMemory ? crash : crash.withoutLackOfMemory, summary: note.summary)
+        }
     }
 }

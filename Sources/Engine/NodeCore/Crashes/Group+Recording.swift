@@ -8,6 +8,7 @@ extension Group {
     ) -> Completion {
         guard let guarded = self.crashGuard else { return self.machine.apply(command, &call) }
         let name = self.describing?.name(of: command, isRead: false) ?? "unknown"
+        guarded.willRun(key, named: name, at: point)
         guarded.recorder.begin(MachineWork(command, named: name, from: client, at: call.index, as: key))
         let completion = self.machine.apply(command, &call)
         guarded.ran(at: point, isDone: completion == .done || completion == .needsTime)

@@ -13,6 +13,7 @@ struct Halt {
     let reason: Reason
     var askedForStateAt: Instant?
     var isBooked = false
+    var retryPause = RetryPause()
 
     var command: CrashLedger.Command? { if case .before(let command) = self.reason { command } else { nil } }
 }

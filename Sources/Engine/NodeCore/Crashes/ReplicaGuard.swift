@@ -8,6 +8,10 @@ import Replication
 /// again when a node leaves, which covers what that node applied.
 final class ReplicaGuard {
     let recorder: any ReplicaRecorder
+    /// Only while the node's replay is recorded.
+    var trace: ReplayTrace?
+    private let group: GroupID
+    private var space = ""
     /// Commands that it stops before. Nil until the catalog is current: nothing is applied meanwhile.
     private(set) var suspects: Set<CommandKey>?
     /// Commands that the state has left out, and whose skip entries it has not reached.
@@ -22,7 +26,8 @@ final class ReplicaGuard {
     private var rosterVersion: UInt64?
     private var question: (ticket: UInt64, leader: MemberID?, at: Instant)?
 
-    init(_ recorder: any ReplicaRecorder, inheriting reach: Reach?) {
+    init(of group: GroupID, _ recorder: any ReplicaRecorder, inheriting reach: Reach?) {
+        self.group = group
         self.recorder = recorder
         self.point = reach?.point ?? LogPoint()
         self.provedVersion = reach?.rosterVersion
@@ -35,6 +40,11 @@ final class ReplicaGuard {
         self.rosterVersion = rosterVersion
     }
 
+    func follow(nameOfSpace name: String) {
+        self.space = name
+        self.recorder.record(name: name)
+    }
+
     var isInformed: Bool { self.suspects != nil }
 
     func isSuspect(_ key: CommandKey) -> Bool {
@@ -45,7 +55,9 @@ final class ReplicaGuard {
 
     func ran(at point: LogPoint, isDone: Bool) {
         self.isMidCommand = !isDone
-        if isDone { self.reached(LogPoint(point.entry, offset: point.offset + 1)) }
+        guard isDone else { return }
+        self.reached(LogPoint(point.entry, offset: point.offset + 1))
+        self.trace?.end(in: self.group)
     }
 
     func reached(_ point: LogPoint) {
@@ -72,6 +84,19 @@ final class ReplicaGuard {
         self.reached(LogPoint(after: position))
     }
 
+    // MARK: Replay
+
+    /// Records the command if an earlier run can have been killed in it. Later ones are not slowed down.
+    func willRun(_ key: CommandKey, named name: StaticString, at point: LogPoint) {
+        guard let trace, self.provedVersion == nil || point <= self.point else { return }
+        trace.begin(ReplayedCommand(key, named: name, at: point.entry.index, in: self.group, space: self.space))
+    }
+
+    /// Whether a state that has applied so much has all that earlier runs can have applied.
+    func isReplayed(by appliedIndex: LogIndex) -> Bool {
+        self.provedVersion != nil && appliedIndex >= self.point.entry.index
+    }
+
     // MARK: Skips
 
     /// No snapshot is taken meanwhile, because it would not tell whether it has the command's effect.
@@ -82,5 +107,9 @@ final class ReplicaGuard {
     /// False if the state has run the command.
     func reachedSkipEntry(of key: CommandKey) -> Bool { self.leftOut.remove(key) != nil }
 
-    func stateReplaced() { (self.leftOut, self.isMidCommand) = ([], false) }
+    func stateReplaced() {
+        self.leftOut = []
+        self.isMidCommand = false
+        self.trace?.end(in: self.group)
+    }
 }

@@ -56,7 +56,8 @@ struct DoctorCommand: ParsableCommand {
         print(self.target.json ? report.json : report.text)
         if let crash = CrashNotes(in: directory).read().last, !self.target.json {
             let summary = crash.summary.joined(separator: ", and ").escapedForTerminal()
-            print("Run \(crash.run.run) has crashed: it \(summary). Please \(CrashNotes.advice).")
+            let advice = crash.cause == .bug ? CrashNotes.advice : "check that the node has enough memory"
+            print("Run \(crash.run.run) has crashed: it \(summary). Please \(advice).")
         }
         if Files.isLocked(directory + "/LOCK"), !self.target.json {
             note("To check the running cluster instead: kintsugi doctor --dir \(directory.shellQuoted)")

@@ -24,9 +24,7 @@ struct SpaceCommand: ParsableCommand {
             """,
         subcommands: [
             Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Recover.self, Rebuild.self,
-            Upgrade.self,
-            Skip.self,
-            Drop.self,
+            Upgrade.self, Retry.self, Skip.self, Drop.self,
         ])
 
     struct Create: ParsableCommand {

@@ -12,8 +12,8 @@ extension SpaceCommand {
             abstract: "Skip the command that a space has halted before, because it crashes the replicas.",
             discussion: """
                 Replicas skip such a command by themselves if all can prove that they never got past it. Otherwise a \
-                client may have had its reply. First start the nodes that are down, or install a release that can run \
-                it: neither loses anything. A skipped command goes to the quarantine.
+                client may have had its reply. First start the nodes that are down, add memory and run `space retry`, or \
+                install a release that can run it: none of these loses anything. A skipped command goes to the quarantine.
 
                   kintsugi space skip carts --accept-loss --dir /tmp/k
                 """)

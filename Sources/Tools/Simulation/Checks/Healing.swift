@@ -42,7 +42,8 @@ final class Healing: WorldPart {
         let timeForArchive = self.world.archive == nil ? 0 : SimulatedArchive.patience
         // Copies and chunks of these sizes take seconds each.
         let timeForBytes: Nanoseconds = self.options.workload.drawsSizes ? .seconds(40) : 0
-        guard self.now - self.healedAt < self.options.recoveryBound + timeForRoom + timeForArchive + timeForBytes else {
+        let extraTime = timeForRoom + timeForArchive + timeForBytes + (self.world.traps?.timeForRetries ?? 0)
+        guard self.now - self.healedAt < self.options.recoveryBound + extraTime else {
             if let ballast = self.world.ballast, self.phase != .recovering, ballast.isUnfinished {
                 throw Violation(.deletionMakesRoom, "the database is at \(ballast.stage); \(self.stateOfAffairs)")
             }

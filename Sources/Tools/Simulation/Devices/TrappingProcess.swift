@@ -11,8 +11,10 @@ final class TrappingProcess {
         deinit { self.process.current.reaches[self.group] = nil }
 
         func begin(_ work: MachineWork) {
-            guard self.process.note == nil, self.process.traps(work, self.group) else { return }
+            guard self.process.note == nil, let cause = self.process.traps(work, self.group) else { return }
+            self.process.replay?.freeze()
             self.process.note = self.process.current
+            self.process.note?.cause = cause
             self.process.note?.command = work.command.map { (self.group, $0) }
         }
 
@@ -24,9 +26,14 @@ final class TrappingProcess {
     /// Of its first trap.
     private(set) var note: CrashNote?
     private var current: CrashNote
-    private let traps: (MachineWork, GroupID) -> Bool
+    let replay: SimulatedReplayFile?
+    /// How the work ends the process, if it does.
+    private let traps: (MachineWork, GroupID) -> CrashNote.Cause?
 
-    init(_ blank: CrashNote, traps: @escaping (MachineWork, GroupID) -> Bool) {
+    init(
+        _ blank: CrashNote, replay: SimulatedReplayFile?, traps: @escaping (MachineWork, GroupID) -> CrashNote.Cause?
+    ) {
+        self.replay = replay
         self.current = blank
         self.traps = traps
     }

@@ -91,6 +91,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case catchUp = "catch-up"
     case oneSickDisk = "one-sick-disk"
     case allDisksSlow = "all-disks-slow"
+    // See `SimulatedTraps`.
+    case lackOfMemory = "lack-of-memory"
 }
 
 /// How a kind of fault comes into a run.
@@ -301,6 +303,10 @@ extension FaultKind {
         case .latentTrap:
             .optional(3, "a command is answered, and crashes the replicas that replay it") {
                 $0.world.traps?.injectLatentTrap(&$1)
+            }
+        case .lackOfMemory:
+            .optional(8, "one, some or all replicas run out of memory in a command, with or without a note") {
+                $0.world.traps?.injectLackOfMemory(&$1)
             }
         case .narrowLink:
             .optional(3, "the link to a node carries 0.25 to 8 Mbit/s, for seconds; 2 to 1,000 under `scaled`") {

@@ -12,9 +12,23 @@ final class SimulatedTraps {
         var key: CommandKey
     }
 
+    /// What the operator does when every replica has halted for lack of memory.
+    private enum Remedy: CaseIterable {
+        case addMemory
+        case addMemoryAndRetry
+        /// Each replica dies once more before the operator adds memory.
+        case retryInVain
+        case skip
+    }
+
     private struct Poison {
         /// The nodes that trap on it.
         var victims: Set<Int>
+        var cause = CrashNote.Cause.bug
+        /// Nil for a bug.
+        var remedy: Remedy?
+        /// When the operator last added memory, or asked for a retry.
+        var treatedAt: Nanoseconds?
         /// Its first run succeeds. It writes a key that no check reads, so that its loss can be accepted.
         var isLatent = false
         /// Some replica got past it, so a client may have seen its effect.
@@ -28,16 +42,19 @@ final class SimulatedTraps {
     private static let latentCommand = CommandCoding.encode(.incr, [Array("latent".utf8)])
     private static let client = NodeChanges.firstClient + 1 << 40
     private static let maxPoisons = 3
+    /// How long the operator waits for a retry. That is enough for a replica's first one.
+    private static let patience = 2 * RetryPause.shortest
 
     private unowned let world: World
     private var random: Random
     private var poisons: [Command: Poison] = [:]
     private var seen: Set<Command> = []
-    /// The next new command traps on these nodes; with `skipsDefault`, the next of another space.
-    private var armed: (victims: Set<Int>, skipsDefault: Bool)?
+    /// What the next new command becomes; with `skipsDefault`, the next of another space.
+    private var armed: (poison: Poison, skipsDefault: Bool)?
     private var release = 1
     private var processes: [Int: TrappingProcess] = [:]
     private var notes: [MemberID: [CrashNote]] = [:]
+    private var replays: [MemberID: SimulatedReplayFile] = [:]
     private(set) var report = TrapReport()
 
     init(_ world: World) {
@@ -52,8 +69,20 @@ final class SimulatedTraps {
         let nodes = Array(self.world.nodes.indices).shuffled(using: &draw)
         let count = draw.chance(1, in: 2) ? nodes.count : 1 + Int(draw.below(UInt64(nodes.count)))
         let hasSpaces = self.world.database != nil || self.world.files != nil || self.world.placed != nil
-        self.armed = (Set(nodes.prefix(count)), hasSpaces)
+        self.armed = (Poison(victims: Set(nodes.prefix(count))), hasSpaces)
     }
+
+    /// An allocation fails, or the kernel kills the process without a note.
+    func injectLackOfMemory(_ draw: inout Random) {
+        self.injectTrap(&draw)
+        self.armed?.poison.cause = draw.chance(2, in: 3) ? .killed : .failedAllocation
+        self.armed?.poison.remedy = Remedy.allCases.randomElement(using: &draw)
+    }
+
+    private var mayLackMemory: Bool { self.world.options.faults[.lackOfMemory] > 0 }
+
+    /// Replicas die several times before they halt, and then pause before they try again.
+    var timeForRetries: Nanoseconds { self.mayLackMemory ? Self.patience * UInt64(Self.maxPoisons + 1) : 0 }
 
     /// One node stands still, and so keeps its state, or is killed like the others. They have to replay the command.
     func injectLatentTrap(_ draw: inout Random) {
@@ -90,7 +119,10 @@ final class SimulatedTraps {
 
     func history(of node: SimulatedNode, after previous: RunMark?) -> CrashHistory {
         let blank = CrashNote(build: "\(self.release)", run: node.run, time: node.wall(at: self.world.now))
-        let process = TrappingProcess(blank) { [unowned self, index = node.index] in self.traps($0, in: $1, at: index) }
+        let replay = self.mayLackMemory ? self.beginReplay(at: node, blank) : nil
+        let process = TrappingProcess(blank, replay: replay) { [unowned self, index = node.index] in
+            self.traps($0, in: $1, at: index)
+        }
         self.processes[node.index] = process
         var notes = self.notes[node.member] ?? []
         if self.world.options.bug == .provesAfterKill, let previous, notes.last?.run != previous {
@@ -98,30 +130,45 @@ final class SimulatedTraps {
             notes[notes.count - 1].reaches[.default] = Reach(LogPoint(), rosterVersion: 0)
         }
         return CrashHistory(
-            of: node.member.node, notes: notes, build: blank.build, previousRun: previous,
+            of: node.member.node, notes: notes, build: blank.build, previousRun: previous, replay: replay,
             makeRecorder: process.recorder)
     }
 
-    private func traps(_ work: MachineWork, in group: GroupID, at node: Int) -> Bool {
-        guard let command = work.command.map({ Command(group: group, key: $0) }) else { return false }
+    /// As `CrashNotes.beginReplay`.
+    private func beginReplay(at node: SimulatedNode, _ blank: CrashNote) -> SimulatedReplayFile {
+        let earlier = self.replays[node.member]
+        if let note = earlier?.note, self.notes[node.member]?.last?.run != note.run {
+            self.notes[node.member, default: []].append(note)
+        }
+        let replay = SimulatedReplayFile(blank, wasInterrupted: earlier?.exists == true)
+        self.replays[node.member] = replay
+        return replay
+    }
+
+    private func traps(_ work: MachineWork, in group: GroupID, at node: Int) -> CrashNote.Cause? {
+        guard let command = work.command.map({ Command(group: group, key: $0) }) else { return nil }
         if self.seen.insert(command).inserted, self.world.phase == .faults, self.poisons.count < Self.maxPoisons {
             if work.bytes.elementsEqual(Self.latentCommand) {
                 self.poisons[command] = Poison(victims: [], isLatent: true)
             } else if let armed, group != .default || !armed.skipsDefault {
-                self.poisons[command] = Poison(victims: armed.victims)
+                self.poisons[command] = armed.poison
                 self.armed = nil
             }
         }
-        if self.poisons[command]?.victims.contains(node) == true { return true }
+        if let poison = self.poisons[command], poison.victims.contains(node) { return poison.cause }
         self.poisons[command]?.hasRun = true
-        return false
+        return nil
     }
 
     /// Whether the node has trapped in this turn. Its supervisor then starts it again.
     func endsTurn(of node: SimulatedNode) -> Bool {
         guard var note = self.processes[node.index]?.note else { return false }
         note.time = node.wall(at: self.world.now)
-        self.notes[node.member, default: []].append(note)
+        if note.cause == .killed {
+            self.report.kills += 1
+        } else {
+            self.notes[node.member, default: []].append(note)
+        }
         self.report.traps += 1
         self.world.note(.trapped, node, note.command?.group.rawValue ?? 0)
         self.restart(node)
@@ -153,15 +200,13 @@ final class SimulatedTraps {
     /// Accepts a loss where the checks can bear it, and otherwise installs a release without the bug.
     private func decide(_ subject: CrashLedger.Case, at node: SimulatedNode) {
         let command = Command(group: subject.command.group, key: subject.command.key)
+        if let remedy = self.poisons[command]?.remedy { return self.apply(remedy, to: subject, at: node) }
         guard let poison = self.poisons[command], !poison.victims.isEmpty else { return }
         let mayLose =
             poison.isLatent
             ? self.world.archive == nil : !poison.hasRun && poison.victims.count == self.world.nodes.count
         if mayLose, poison.isLossAccepted || self.random.chance(2, in: 3) {
-            guard self.submit(CatalogCommand.halt(subject.command, .lossAccepted).encoded(), to: .system, at: node)
-            else { return }
-            self.report.lossesAccepted += 1
-            self.poisons[command]?.isLossAccepted = true
+            guard self.acceptLoss(of: subject, at: node) else { return }
             if poison.isLatent { self.world.invariants.exemptStates(from: subject.command.index, until: command.key) }
         } else {
             self.report.upgrades += 1
@@ -169,6 +214,38 @@ final class SimulatedTraps {
             self.poisons[command]?.victims = []
             for node in self.world.nodes { self.restart(node) }
         }
+    }
+
+    private func acceptLoss(of subject: CrashLedger.Case, at node: SimulatedNode) -> Bool {
+        guard self.tell(.lossAccepted, about: subject, at: node) else { return false }
+        self.report.lossesAccepted += 1
+        self.poisons[Command(group: subject.command.group, key: subject.command.key)]?.isLossAccepted = true
+        return true
+    }
+
+    private func apply(_ remedy: Remedy, to subject: CrashLedger.Case, at node: SimulatedNode) {
+        let command = Command(group: subject.command.group, key: subject.command.key)
+        guard let poison = self.poisons[command] else { return }
+        let expectsRetry = poison.victims.isEmpty || !subject.retrying.isEmpty
+        if expectsRetry, let treatedAt = poison.treatedAt, self.world.now - treatedAt < Self.patience { return }
+        switch remedy {
+        case .skip where !poison.hasRun && poison.victims.count == self.world.nodes.count:
+            _ = self.acceptLoss(of: subject, at: node)
+            return
+        case .addMemory, .skip:
+            self.poisons[command]?.victims = []
+            self.report.awaitedRetries += 1
+        case .addMemoryAndRetry, .retryInVain:
+            guard self.tell(.retry(subject.halted.map(\.node)), about: subject, at: node) else { return }
+            if remedy == .addMemoryAndRetry { self.poisons[command]?.victims = [] }
+            self.report.askedRetries += 1
+        }
+        self.poisons[command]?.remedy = .addMemoryAndRetry
+        self.poisons[command]?.treatedAt = self.world.now
+    }
+
+    private func tell(_ change: CrashLedger.Change, about subject: CrashLedger.Case, at node: SimulatedNode) -> Bool {
+        self.submit(CatalogCommand.halt(subject.command, change).encoded(), to: .system, at: node)
     }
 
     // MARK: Checks
@@ -204,4 +281,9 @@ package struct TrapReport: Sendable, Equatable {
     package var missedSkips = 0
     package var lossesAccepted = 0
     package var upgrades = 0
+    /// Those of `traps` that left no note.
+    package var kills = 0
+    /// The operator has added memory, and left it to the replicas to find out.
+    package var awaitedRetries = 0
+    package var askedRetries = 0
 }

@@ -1,0 +1,37 @@
+import Replication
+
+/// Finds the command at which the kernel kills a node, although no signal handler runs
+/// (docs/decisions/0077-lack-of-memory.md).
+///
+/// Such a command kills the node again when it is replayed. So a run whose predecessor did not finish its replay records each
+/// command that it replays. Other runs record nothing, because a record is slow, and may wait for the disk.
+final class ReplayTrace {
+    private let recorder: any ReplayRecorder
+    /// Commands that have begun and not ended, the latest last. A long one pauses while other groups run theirs.
+    private var unfinished: [ReplayedCommand] = []
+    private(set) var isFinished = false
+
+    init(_ recorder: any ReplayRecorder) { self.recorder = recorder }
+
+    var isRecording: Bool { !self.isFinished && self.recorder.wasInterrupted }
+
+    /// Also when a paused command goes on.
+    func begin(_ command: ReplayedCommand) {
+        guard self.unfinished.last?.group != command.group else { return }
+        self.unfinished.removeAll { $0.group == command.group }
+        self.unfinished.append(command)
+        self.recorder.record(command)
+    }
+
+    func end(in group: GroupID) {
+        guard let at = self.unfinished.firstIndex(where: { $0.group == group }) else { return }
+        self.unfinished.remove(at: at)
+        self.recorder.record(self.unfinished.last)
+    }
+
+    func finish() {
+        self.isFinished = true
+        self.unfinished = []
+        self.recorder.finish()
+    }
+}
