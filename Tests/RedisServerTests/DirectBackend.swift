@@ -36,7 +36,8 @@ final class DirectBackend: RedisBackend {
     var isHeld = false { didSet { if !self.isHeld { self.drain() } } }
     private unowned let server: RedisServer
     private let loop: any EventLoop
-    private var index: LogIndex = 0
+    /// Each write is an entry of its own.
+    private(set) var index: LogIndex = 0
     private var reply = ReplyBuffer()
     private var queued: [() -> Void] = []
     private(set) var closedConnections = 0
@@ -223,6 +224,7 @@ final class DirectBackend: RedisBackend {
     var highestNumber: UInt32 { self.numbers.keys.max() ?? 0 }
 
     func supports(_ feature: Feature) -> Bool { !self.isUpgrading }
+    func hasAgreed(on feature: Feature) -> Bool { !self.isUpgrading }
     func trackChanges(_ isOn: Bool, in space: GroupID) { self.machines[space]?.tracksChanges = isOn }
 
     func value(of setting: CacheSetting, in space: GroupID) -> [UInt8] {
@@ -299,7 +301,7 @@ final class TestServer: Sendable {
         loop.scheduleRepeatedTask(initialDelay: .milliseconds(10), delay: .milliseconds(10)) { _ in
             parts.value?.backend.tick()
             guard let server = parts.value?.server else { return }
-            for clients in server.spaces.values { server.expireWaiting(clients) }
+            for clients in server.spaces.values { server.superviseWaiting(clients) }
             _ = server.hasStoodStill
             server.askPostponed()
             if parts.value?.backend.holdsDiscovery == false { server.discovery.tick() }

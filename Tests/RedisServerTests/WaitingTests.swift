@@ -1,6 +1,7 @@
 import Cache
 import NIOCore
 import NodeCore
+import Replication
 import Testing
 
 @testable import RedisServer
@@ -164,6 +165,33 @@ import Testing
         #expect(String(decoding: reply, as: UTF8.self).contains("job"))
     }
 
+    /// The second client is first to ask after the push, and must leave the job to the one that has waited.
+    @Test(arguments: [false, true]) func aNewcomerDoesNotOvertake(beganBeforeUpgrade: Bool) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        try server.inspect { _, backend in backend.isUpgrading = beganBeforeUpgrade }
+        let (waiter, newcomer) = (try server.connect(), try server.connect())
+        _ = waiter.push(Array("BLPOP jobs 0\r\n".utf8))
+        while try server.inspect({ _, backend in backend.index }) == 0 {}
+        try server.inspect { _, backend in backend.isUpgrading = false }
+        while try !server.inspect({ server, _ in Self.hasPlace(at: server) }) {}
+        let replies = try newcomer.replies(to: Array("RPUSH jobs x\r\nBLPOP jobs 0.05\r\n".utf8), count: 2)
+        #expect(replies[1] == Array("*-1\r\n".utf8))
+        #expect(try Reply(waiter.replies(to: [], count: 1)[0]).elements.last?.bytes == Array("x".utf8))
+    }
+
+    private static func hasPlace(at server: RedisServer) -> Bool {
+        server.spaces[.default]?.waiting.clients.values.contains { $0.standing?.place ?? 0 > 0 } ?? false
+    }
+
+    @Test func aPollThatFindsNothingIsOneCommand() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let worker = try server.connect()
+        for _ in 0..<5 { #expect(try worker.ask("BRPOP", "high", "low", "0.02") == "*-1\r\n") }
+        #expect(try server.inspect { _, backend in backend.index } == 5)
+    }
+
     /// Each has a key of its own too. A job that its client takes wakes nobody else.
     @Test func thousandsAreWokenInTheirOrder() {
         func keys(_ names: String...) -> [DatabaseKey] {
@@ -175,7 +203,7 @@ import Testing
         for id in ids {
             waiting.append(
                 WaitingClients.Waiting(
-                    connection: id, kind: .write, command: [], keys: Set(keys("jobs", "\(id)")), queue: .list))
+                    connection: id, kind: .write, command: [], keys: Set(keys("jobs", "\(id)")), queue: .takers(.list)))
             _ = Array("*-1\r\n".utf8).withUnsafeBytes { waiting.replied(id, $0, now: .now()) }
         }
         let woken = ids.compactMap { _ in waiting.wake(waiting.heads(at: jobs)[0], for: [jobs])?.connection }

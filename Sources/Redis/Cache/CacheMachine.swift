@@ -64,6 +64,7 @@ package final class CacheMachine {
     /// streams of Redis 7.0.
     var isBeforeVersion9 = false
     /// Such entries keep what a transaction or script wrote before it met a limit, and do not count the elements of values.
+    /// They know no waiting lines.
     @exclusivity(unchecked) var isBeforeVersion10 = false
     /// The read under way does not count as a use of its keys.
     private var isNoTouch = false
@@ -300,13 +301,17 @@ package final class CacheMachine {
             return true
         }
         if id == .define { return self.define(reader, reply: &reply) }
+        if id.blocks, self.popInTurn(command, reply: &reply) { return true }
         guard self.load(&reader, spec, reply: &reply) else { return true }
         return self.dispatch(id, reply: &reply)
     }
 
     /// Whether the version of the entry that is applied has the command.
     @inline(__always)
-    func knows(_ id: CommandID) -> Bool { !self.isBeforeVersion8 || !id.needsVersion8 }
+    func knows(_ id: CommandID) -> Bool {
+        if id == .stand { return !self.isBeforeVersion10 }
+        return !self.isBeforeVersion8 || !id.needsVersion8
+    }
 
     /// By the version of the entry that is applied.
     @inline(__always)

@@ -259,6 +259,8 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case define = 363
     case definitions = 364
     case adopt = 365
+    // Waiting lines.
+    case stand = 384
 }
 
 extension CommandID {

@@ -104,6 +104,7 @@ extension CacheMachine {
         case .bzpopmin: try self.bzpop(isLargest: false, &reply)
         case .bzpopmax: try self.bzpop(isLargest: true, &reply)
         case .bzmpop: try self.popNow(timeout: 0, &reply) { reply throws(CommandError) in try self.zmpop(&reply) }
+        case .stand: try self.stand(&reply)
         case .eval: return self.eval(isName: false, &reply)
         case .evalRO: return self.eval(isName: false, isReadOnly: true, &reply)
         case .evalsha: return self.eval(isName: true, &reply)

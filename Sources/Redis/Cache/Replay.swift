@@ -95,7 +95,9 @@ package struct Replay: Sendable {
         command.withUnsafeBytes { bytes in
             guard var reader = CommandReader(bytes), let id = reader.id else { return nil }
             guard id == .exec else {
-                return Self.keys(of: bytes).map { [(command, $0)] }
+                // A transaction waits for nothing, so it has no use for a claim.
+                let plain = BlockingCommand(bytes).map { Array($0.plain) } ?? command
+                return Self.keys(of: bytes).map { [(plain, $0)] }
             }
             guard let head = reader.next(), head.count == 4, head.allSatisfy({ $0 == 0 }) else { return nil }
             var found: [(bytes: [UInt8], keys: [Key])] = []
@@ -115,7 +117,7 @@ package struct Replay: Sendable {
             || spec.keyPattern(arguments.count, { arguments[$0] }) != nil
         let deliversMessages = id == .xreadgroup || id == .spublish
         let places = spec.keyPlaces(arguments.count) { arguments[$0] }
-        guard !reachesFurther, !deliversMessages, !places.isEmpty else { return nil }
+        guard !reachesFurther, !deliversMessages, id != .stand, !places.isEmpty else { return nil }
         return places.map { Key(database: reader.database, bytes: Array(arguments[$0])) }
     }
 }

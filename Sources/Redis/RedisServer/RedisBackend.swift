@@ -55,6 +55,8 @@ package protocol RedisBackend: AnyObject {
 
     /// Every node knows it.
     func supports(_ feature: Feature) -> Bool
+    /// And no node can return to a release that lacks it.
+    func hasAgreed(on feature: Feature) -> Bool
     /// Of those that select a cache.
     var highestNumber: UInt32 { get }
 

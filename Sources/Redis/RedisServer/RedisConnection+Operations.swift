@@ -105,8 +105,11 @@ extension RedisConnection {
         var command: [UInt8] = []
         arguments.encode(spec.id, database: self.state.database, into: &command)
         let kind: RequestKind = spec.kind == .read ? .read : .write
-        let waits = self.server.noteWaiting(self, kind, command)
-        self.submit(kind, command, waits ? .blocking : .command)
+        if let request = self.server.noteWaiting(self, kind, command) {
+            self.submit(kind, request, .blocking)
+        } else {
+            self.submit(kind, command, .command)
+        }
     }
 
     /// Its reply is owed already.
@@ -156,12 +159,13 @@ extension RedisConnection {
     func refuse(_ text: StaticString, _ command: [UInt8]) { self.refuse(saying: "\(text)", command) }
 
     private func refuse(saying text: String, _ command: [UInt8]) {
-        self.replies.withdrawLast()
+        // A command that is asked again may have another length than at first.
+        let askedBytes = self.replies.withdrawLast()
         self.invalidations.noteRefused()
         // Never within the reply of a transaction, whose local commands submit nothing.
         self.sendInvalidations()
         self.measureRefusal()
-        self.noteAsked(-1, bytes: -command.count)
+        self.noteAsked(-1, bytes: -askedBytes)
         self.isBlocked = false
         self.server.endWaiting(self)
         let id = command.withUnsafeBytes { CommandReader($0)?.id }

@@ -73,6 +73,7 @@ extension RedisFrontEnd: RedisBackend {
     func rollbacks(of space: GroupID) -> Int { self.groups(of: space).reduce(0) { $0 + self.node.rollbacks(of: $1) } }
 
     func supports(_ feature: Feature) -> Bool { self.node.supports(feature) }
+    func hasAgreed(on feature: Feature) -> Bool { self.node.hasAgreed(on: feature) }
     var highestNumber: UInt32 { self.node.highestNumber }
 
     func pausedScript(in space: GroupID) -> PausedScript? {

@@ -257,7 +257,7 @@ package final class RedisServer {
         if !self.outage.spaces.isEmpty { self.turnClientsAway() }
         for clients in self.spaces.values {
             self.noteListeners(clients)
-            self.expireWaiting(clients)
+            self.superviseWaiting(clients)
         }
         guard self.isCongested else { return }
         for connection in self.connections.values { connection.refreshHeldBytes() }

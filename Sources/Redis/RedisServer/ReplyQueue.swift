@@ -55,8 +55,11 @@ final class ReplyQueue {
     /// The client sends more, and nothing of its earlier input is left. It may still be waiting for replies.
     func inputBegins() { if self.owed.isEmpty { self.burst = 0 } }
 
-    /// The node did not take the last operation.
-    func withdrawLast() { self.owed.removeLast() }
+    /// The node did not take the last operation. Returns the bytes that its request was counted with.
+    func withdrawLast() -> Int {
+        guard case .operation(_, _, _, let bytes) = self.owed.removeLast() else { return 0 }
+        return bytes
+    }
 
     /// The oldest operation goes on with another request.
     func replaceFirst(by operation: Owed) { self.owed[0] = operation }

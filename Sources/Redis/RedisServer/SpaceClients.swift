@@ -14,15 +14,18 @@ final class SpaceClients {
     /// One for each space: what a client sends to one waits for what it sent to another, and a space that nobody leads would
     /// hold up the subscriptions of all.
     let speaker: ConnectionID
+    /// As whom it renews and ends its clients' claims in waiting lines. Nobody takes the replies.
+    let lineSpeaker: ConnectionID
     var subscribers = Subscribers()
     var waiting = WaitingClients()
     /// Hashes of the scripts that have passed a trial at this node.
     var triedScripts: Set<Int> = []
 
-    init(space: GroupID, firstDatabase: Int, speaker: ConnectionID) {
+    init(space: GroupID, firstDatabase: Int, speaker: ConnectionID, lineSpeaker: ConnectionID) {
         self.space = space
         self.firstDatabase = firstDatabase
         self.speaker = speaker
+        self.lineSpeaker = lineSpeaker
     }
 }
 
@@ -32,7 +35,7 @@ extension RedisServer {
         if let clients = self.spaces[connection.space] { return clients }
         let clients = SpaceClients(
             space: connection.space, firstDatabase: connection.state.selected - connection.state.database,
-            speaker: self.nextID())
+            speaker: self.nextID(), lineSpeaker: self.nextID())
         self.spaces[connection.space] = clients
         self.speakers[clients.speaker] = clients
         return clients
@@ -48,7 +51,7 @@ extension RedisServer {
             self.slowLog.add(.words(words), microseconds: microseconds, of: connection)
         case .invalidated(let invalidation): self.trackers.invalidate(invalidation, in: space, by: client)
         case .scriptRead(let keys): self.connections[client]?.scriptRead(keys, in: space)
-        case .message, .changed, .settled, .ready, .vanished, .overflowed, .forgotten:
+        case .message, .changed, .settled, .ready, .vanished, .line, .overflowed, .forgotten:
             if let clients = self.spaces[space] { self.notice(notice, of: client, to: clients) }
         }
     }
@@ -67,6 +70,7 @@ extension RedisServer {
         case .settled(let command): clients.waiting.settle(client, command)
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
+        case .line(let notice): self.hear(notice, clients)
         case .overflowed:
             self.wakeAll(clients)
             self.endListeners(in: clients.space) { $0.mayHearKeyspaceEvents }
@@ -102,6 +106,7 @@ extension RedisServer {
         self.spaces[space] = nil
         self.speakers[clients.speaker] = nil
         self.backend?.closed(clients.speaker)
+        self.backend?.closed(clients.lineSpeaker)
     }
 
     /// A restore gives a cache's number to another group. Connections that selected it end, so that their clients

@@ -11,25 +11,15 @@ import NodeCore
 /// 1. The client's pop is on its way, and will find nothing. 2. An entry after it gives the key an element. 3. The pop's reply
 /// comes. Were the client only now noted as waiting, the element would lie there: so it is noted before the pop is asked, and
 /// what comes in between is remembered (`Phase.askingAgain`).
+///
+/// Between the nodes, the state's `WaitingLine` decides. It only ever refuses a request, and a node whose request was refused
+/// asks again. So no element is left lying, whatever a line holds or has lost.
 struct WaitingClients {
     /// The clients that compete for a key's elements. The first asks, and what it leaves wakes the next.
     enum Queue: Hashable {
-        case list, sortedSet
-        case group([UInt8])
+        case takers(ElementSource)
         /// XREAD takes nothing away.
         case reader(ConnectionID)
-
-        init(of command: UnsafeRawBufferPointer, from connection: ConnectionID) {
-            let reader = CommandReader(command)
-            switch reader?.id {
-            case .xread: self = .reader(connection)
-            case .xreadgroup:
-                let name = reader?.remainingArguments.drop { !spells($0, "group") }.dropFirst().first
-                self = .group(name.map { Array($0) } ?? [])
-            case .bzpopmin, .bzpopmax, .bzmpop: self = .sortedSet
-            default: self = .list
-            }
-        }
     }
 
     enum Phase: UInt64 {
@@ -49,7 +39,9 @@ struct WaitingClients {
         /// Nil: for ever.
         var deadline: NIODeadline?
         /// Counts the clients in the order of their arrival.
-        var ticket: UInt64 = 0
+        var arrival: UInt64 = 0
+        /// Nil if it stands in no line of the state.
+        var standing: Standing?
         var phase = Phase.asking
         /// The keys for whose new elements it asks, while the rest of its queue sleeps.
         var wokenBy: Set<DatabaseKey> = []
@@ -64,7 +56,7 @@ struct WaitingClients {
         /// XREADGROUP alone is told that its key went: the others wait for the next of that name.
         var isOfGroup: Bool { self.id == .xreadgroup }
         /// The lowest of a queue is woken.
-        var rank: UInt64 { self.phase.rawValue << 62 | self.ticket }
+        var rank: UInt64 { self.phase.rawValue << 62 | self.arrival }
 
         /// A client that is asking gets what that brings.
         func hasExpired(now: NIODeadline) -> Bool { self.phase == .idle && now >= self.deadline ?? .distantFuture }
@@ -72,11 +64,25 @@ struct WaitingClients {
         /// The keys for which the next of its queue has to ask when it leaves with this reply, or with none.
         func unserved(by reply: UnsafeRawBufferPointer?) -> Set<DatabaseKey> {
             guard let reply, reply.first != UInt8(ascii: "-"), self.phase != .askingAgain else { return self.wokenBy }
-            guard self.keys.count > 1, self.queue == .list || self.queue == .sortedSet else { return [] }
+            guard self.keys.count > 1, case .takers = self.queue else { return [] }
+            // One of its streams may have been held for a consumer at a dead node.
+            if self.isOfGroup { return self.wokenBy }
             // A pop serves one key, which is the first element of its reply.
             let elements = reply.drop { $0 != UInt8(ascii: "$") }
             return self.wokenBy.filter { !elements.starts(with: Array("$\($0.key.count)\r\n".utf8) + $0.key) }
         }
+    }
+
+    /// What the node keeps of a client's claim in the state's lines.
+    struct Standing {
+        let source: ElementSource
+        /// In the order of the command.
+        let keys: [DatabaseKey]
+        let demand: UInt32
+        /// See `WaitingTicket.place`.
+        var place: UInt64 = 0
+        /// When the claim is to be made again.
+        var renewal = NIODeadline.distantPast
     }
 
     /// Why a client waits no longer, without what it waited for.
@@ -103,6 +109,7 @@ struct WaitingClients {
     private struct Line {
         private var places: Deque<(rank: UInt64, connection: ConnectionID)> = []
 
+        var all: [ConnectionID] { self.places.map(\.connection) }
         var first: ConnectionID? { self.places.first?.connection }
 
         mutating func insert(_ waiting: Waiting) {
@@ -125,6 +132,10 @@ struct WaitingClients {
     /// Thousands may come, go or be woken in one turn, so none of that walks over the other clients.
     private var lines: [DatabaseKey: [Queue: Line]] = [:]
     private var arrivals: UInt64 = 0
+    /// This node's run, once all nodes have agreed on a version with waiting lines. Until then no claims are made.
+    var listener: Listener?
+    /// The lines whose elements were held for other clients, and when those clients' turns will have passed.
+    private var rechecks: [LineName: NIODeadline] = [:]
 
     var keys: Set<DatabaseKey> { Set(self.lines.keys) }
 
@@ -137,7 +148,7 @@ struct WaitingClients {
     mutating func append(_ waiting: Waiting) {
         var waiting = waiting
         self.arrivals += 1
-        waiting.ticket = self.arrivals
+        waiting.arrival = self.arrivals
         self.store(waiting)
     }
 
@@ -170,8 +181,10 @@ struct WaitingClients {
     }
 
     mutating func replied(_ id: ConnectionID, _ reply: UnsafeRawBufferPointer, now: NIODeadline) -> Next {
+        let standingReply = StandingReply(reply)
+        self.noteStanding(of: id, standingReply, now: now)
         guard var waiting = self.clients[id] else { return .answered }
-        let isNothing = reply.elementsEqual("*-1\r\n".utf8) || reply.elementsEqual("_\r\n".utf8)
+        let isNothing = standingReply != nil || BlockingCommand.isNothing(reply)
         // While it waited the key became one of another kind: there may be a right one later.
         let isOther = waiting.hasWaited && !waiting.moves && !waiting.isOfGroup && reply.starts(with: "-WRONGTYPE".utf8)
         guard isNothing || isOther else { return .answered }
@@ -202,112 +215,132 @@ struct WaitingClients {
     }
 }
 
-extension RedisServer {
-    /// Notes that a client waits, before its command is sent; false where it is none that waits.
-    func noteWaiting(_ connection: RedisConnection, _ kind: RequestKind, _ command: [UInt8]) -> Bool {
-        guard let (keys, seconds) = command.withUnsafeBytes({ CommandTable.patience(of: $0) }) else { return false }
-        let limit = TimeAmount.nanoseconds(Int64(min(seconds, 3e9) * 1e9))
-        let clients = self.clients(besides: connection)
-        clients.waiting.append(
-            WaitingClients.Waiting(
-                connection: connection.id, kind: kind, command: command, keys: Set(keys),
-                queue: command.withUnsafeBytes { WaitingClients.Queue(of: $0, from: connection.id) },
-                deadline: seconds == 0 ? nil : .now() + limit))
-        self.backend?.setAwaited(Set(keys), true, in: clients.space)
-        return true
+extension WaitingClients.Waiting {
+    /// Nil for a command that does not wait.
+    init?(_ connection: ConnectionID, _ kind: RequestKind, _ command: [UInt8], now: NIODeadline) {
+        let parts = command.withUnsafeBytes { bytes in
+            BlockingCommand(bytes).map { (keys: $0.keys, seconds: $0.seconds, source: $0.source, demand: $0.demand) }
+        }
+        guard let parts else { return nil }
+        let limit = TimeAmount.nanoseconds(Int64(min(parts.seconds, 3e9) * 1e9))
+        self.init(
+            connection: connection, kind: kind, command: command, keys: Set(parts.keys),
+            queue: parts.source.map { .takers($0) } ?? .reader(connection),
+            deadline: parts.seconds == 0 ? nil : now + limit)
+        if let source = parts.source, let demand = parts.demand {
+            self.standing = WaitingClients.Standing(source: source, keys: parts.keys, demand: demand)
+        }
+    }
+}
+
+// MARK: The state's lines
+
+extension WaitingClients {
+    /// A little longer than a turn, because the state's clock is not this node's.
+    private static let recheckDelay = TimeAmount.milliseconds(Int64(WaitingLine.turnMilliseconds * 9 / 8))
+    /// A claim outlasts one renewal that is lost.
+    private static let renewalInterval = TimeAmount.milliseconds(Int64(WaitingClaim.maxMilliseconds * 2 / 5))
+    /// For a client whose claim went into an entry of an earlier version.
+    private static let retryInterval = TimeAmount.seconds(1)
+
+    /// What the node is to send.
+    enum Errand {
+        /// The client's command, as `request` makes it.
+        case ask(Waiting)
+        /// A command of the node's own, whose reply does not matter.
+        case tell([UInt8])
     }
 
-    /// Whether a reply is kept from a client, as it goes on waiting.
-    func goesOnWaiting(_ connection: RedisConnection, _ reply: UnsafeRawBufferPointer) -> Bool {
-        switch self.spaces[connection.space]?.waiting.replied(connection.id, reply, now: .now()) {
-        case .answered, nil:
-            self.endWaiting(connection, with: reply)
-            return false
-        case .isOver(let end):
-            self.endWaiting(connection)
-            self.deliver(end, to: connection)
-            return true
-        case _ where connection.intake.isEnded:
-            // It left while an earlier request was under way, and must not be handed a job.
-            self.endWaiting(connection)
-            connection.flush()
-            connection.close()
-            return true
-        case .waits: return true
-        case .asks(let waiting):
-            self.ask(waiting)
-            return true
+    /// The client's command for the log. It carries the claim, so to stand in line costs no entry of its own.
+    func request(of waiting: Waiting, now: NIODeadline) -> [UInt8] {
+        waiting.command + (self.claim(of: waiting, now: now)?.encoded ?? [])
+    }
+
+    /// It ends with the client's timeout.
+    private func claim(of waiting: Waiting, now: NIODeadline) -> WaitingClaim? {
+        guard let listener, let standing = waiting.standing else { return nil }
+        let milliseconds = waiting.deadline.map { UInt32(clamping: ($0 - now).nanoseconds / 1_000_000) }
+        return WaitingClaim(
+            ticket: WaitingTicket(place: standing.place, listener: listener, client: waiting.connection),
+            milliseconds: milliseconds ?? .max, demand: standing.demand)
+    }
+
+    /// - Parameter reply: nil if the state has given the client no place.
+    private mutating func noteStanding(of id: ConnectionID, _ reply: StandingReply?, now: NIODeadline) {
+        guard self.listener != nil, var standing = self.clients[id]?.standing else { return }
+        standing.renewal = now + (reply == nil ? Self.retryInterval : Self.renewalInterval)
+        if let reply {
+            standing.place = reply.place
+            for at in reply.heldKeys where standing.keys.indices.contains(at) {
+                self.rechecks[LineName(key: standing.keys[at], source: standing.source)] = now + Self.recheckDelay
+            }
+        }
+        self.clients[id]?.standing = standing
+    }
+
+    /// The command that takes a client out of its lines, so that nobody waits for it. Nil if it is out of them anyway, because it
+    /// was served or its time is over.
+    func departure(of waiting: Waiting, with reply: UnsafeRawBufferPointer?, now: NIODeadline) -> [UInt8]? {
+        let isServed = reply.map { $0.first != UInt8(ascii: "-") } ?? false
+        guard !isServed, let standing = waiting.standing, standing.place != 0,
+            var claim = self.claim(of: waiting, now: now), claim.milliseconds > 0
+        else { return nil }
+        claim.milliseconds = 0
+        return CommandCoding.stand(claim, for: standing.source, at: standing.keys)
+    }
+
+    mutating func hear(_ notice: LineNotice) -> [Errand] {
+        switch notice {
+        case .called(let ticket, let line):
+            guard ticket.listener == self.listener else { return [] }
+            guard self.clients[ticket.client]?.standing?.place == ticket.place else {
+                let departure = WaitingClaim(ticket: ticket, milliseconds: 0, demand: 1)
+                return [.tell(CommandCoding.stand(departure, for: line.source, at: [line.key]))]
+            }
+            return self.wakeIfIdle(ticket.client, for: [line.key])
+        case .passedOver(let listener, let line):
+            guard listener == self.listener else { return [] }
+            let ids = self.lines[line.key]?[.takers(line.source)]?.all ?? []
+            return ids.flatMap { self.wakeIfIdle($0, for: [line.key]) }
         }
     }
 
-    /// Not within the delivery of what woke it: replies keep their order.
-    private func ask(_ waiting: WaitingClients.Waiting) {
-        let bound = NIOLoopBound(self, eventLoop: self.loop)
-        self.loop.execute {
-            bound.value.connections[waiting.connection]?.askAgain(waiting.kind, waiting.command)
-            bound.value.backend?.turn()
+    /// A request that is on its way comes later in the log than the notice, and so answers it.
+    private mutating func wakeIfIdle(_ id: ConnectionID, for keys: Set<DatabaseKey>) -> [Errand] {
+        guard self.clients[id]?.phase == .idle, let woken = self.wake(id, for: keys) else { return [] }
+        return [.ask(woken)]
+    }
+
+    /// To be called with each tick.
+    mutating func errands(dueAt now: NIODeadline) -> [Errand] {
+        guard self.listener != nil else { return [] }
+        return self.recheck(now: now) + self.renew(now: now)
+    }
+
+    private mutating func recheck(now: NIODeadline) -> [Errand] {
+        let due = self.rechecks.filter { $0.value <= now }.keys
+        var errands: [Errand] = []
+        for line in due.sorted(by: { $0.encoded.lexicographicallyPrecedes($1.encoded) }) {
+            self.rechecks[line] = nil
+            guard let first = self.head(of: .takers(line.source), at: line.key) else { continue }
+            if let woken = self.wake(first, for: [line.key]) { errands.append(.ask(woken)) }
         }
+        return errands
     }
 
-    private func wake(_ id: ConnectionID, for keys: Set<DatabaseKey>, _ clients: SpaceClients) {
-        if let woken = clients.waiting.wake(id, for: keys) { self.ask(woken) }
-    }
-
-    func wake(_ key: DatabaseKey, _ clients: SpaceClients) {
-        let keys: Set = [key]
-        for id in clients.waiting.heads(at: key) { self.wake(id, for: keys, clients) }
-    }
-
-    func wakeAll(_ clients: SpaceClients) {
-        for waiting in clients.waiting.clients.values.sorted(by: { $0.ticket < $1.ticket }) {
-            self.wake(waiting.connection, for: waiting.keys, clients)
+    /// Clients that began to wait before there were lines get their places here, too.
+    private mutating func renew(now: NIODeadline) -> [Errand] {
+        let due = self.clients.values.filter { $0.phase == .idle && $0.standing?.renewal ?? .distantFuture <= now }
+        var errands: [Errand] = []
+        for waiting in due.sorted(by: { $0.arrival < $1.arrival }) {
+            guard let standing = waiting.standing, let claim = self.claim(of: waiting, now: now) else { continue }
+            if standing.place == 0 {
+                errands += self.wakeIfIdle(waiting.connection, for: [])
+            } else {
+                self.clients[waiting.connection]?.standing?.renewal = now + Self.renewalInterval
+                errands.append(.tell(CommandCoding.stand(claim, for: standing.source, at: standing.keys)))
+            }
         }
-    }
-
-    /// The client has its reply, or is gone. Those behind it take over the keys that woke it in vain.
-    func endWaiting(_ connection: RedisConnection, with reply: UnsafeRawBufferPointer? = nil) {
-        guard let clients = self.spaces[connection.space], let ended = clients.waiting.remove(connection.id) else {
-            return
-        }
-        for key in ended.unserved(by: reply) {
-            if let next = clients.waiting.head(of: ended.queue, at: key) { self.wake(next, for: [key], clients) }
-        }
-        self.backend?.setAwaited(ended.keys.filter { !clients.waiting.awaits($0) }, false, in: clients.space)
-    }
-
-    func expireWaiting(_ clients: SpaceClients) {
-        let now = NIODeadline.now()
-        let expired = clients.waiting.clients.values.filter { $0.hasExpired(now: now) }.map(\.connection)
-        // The pipeline of one may end the wait of another.
-        for id in expired where clients.waiting.clients[id]?.hasExpired(now: now) == true {
-            _ = self.unblock(id, .timeout)
-        }
-    }
-
-    private func deliver(_ end: WaitingClients.End, to connection: RedisConnection) {
-        end.reply.withUTF8Buffer { connection.deliver(UnsafeRawBufferPointer($0)) }
-    }
-
-    /// Ends a client's wait, be it by CLIENT UNBLOCK; whether the client waited.
-    func unblock(_ id: ConnectionID, _ end: WaitingClients.End) -> Bool {
-        guard let connection = self.connections[id], let isOver = self.spaces[connection.space]?.waiting.end(id, end)
-        else { return false }
-        if isOver {
-            self.endWaiting(connection)
-            self.deliver(end, to: connection)
-        }
-        return true
-    }
-
-    /// A stream went, or is a value of another kind now. Those who read it with a group ask again, and get the error.
-    func streamVanished(_ key: DatabaseKey, _ clients: SpaceClients) {
-        for id in clients.waiting.heads(at: key) where clients.waiting.clients[id]?.isOfGroup == true {
-            self.wake(id, for: [key], clients)
-        }
-    }
-
-    /// For INFO: the keys that such clients wait for.
-    func countAwaitedKeys(of isCounted: (WaitingClients.Waiting) -> Bool) -> Int {
-        self.spaces.values.reduce(0) { $0 + Set($1.waiting.clients.values.filter(isCounted).flatMap(\.keys)).count }
+        return errands
     }
 }

@@ -12,6 +12,7 @@ extension CommandTable {
         CommandSpec(.bzpopmin, "bzpopmin", -3, .write, keys: (1, -2, 1)),
         CommandSpec(.bzpopmax, "bzpopmax", -3, .write, keys: (1, -2, 1)),
         CommandSpec(.bzmpop, "bzmpop", -5, .write, keyCount: 2),
+        CommandSpec(.stand, "stand", -4, .internal, keys: (3, -1, 1)),
     ]
 }
 
@@ -22,8 +23,8 @@ package struct DatabaseKey: Hashable, Sendable {
 }
 
 /// BLPOP and its kin. In the log none of them waits: it pops, or finds nothing. To wait is the business of the node that holds
-/// the client, which asks again when an entry that it applied gave the key elements. So no queue of waiting clients is in the
-/// state, and none of them is handed a job after it has gone.
+/// the client, which asks again when an entry that it applied gave the key elements. So no client is handed a job after it has
+/// gone. A `WaitingLine` only decides whose request may take it.
 extension CacheMachine {
     /// In seconds, with a fraction; 0 is for ever.
     private func checkTimeout(at position: Int) throws(CommandError) {
@@ -33,7 +34,7 @@ extension CacheMachine {
         guard seconds >= 0 else { throw CommandError("ERR timeout is negative") }
     }
 
-    fileprivate static func seconds(_ word: UnsafeRawBufferPointer) -> Double? {
+    static func seconds(_ word: UnsafeRawBufferPointer) -> Double? {
         guard let value = Double(String(decoding: word, as: UTF8.self)), value.isFinite, abs(value) < 1e15 else {
             return nil
         }
@@ -143,44 +144,5 @@ extension CacheMachine {
             words[at] = Array("\(last.milliseconds)-\(last.sequence)".utf8)
         }
         return CommandCoding.encode(.xread, database: reader.database, words)
-    }
-}
-
-extension CommandTable {
-    private static func patience(
-        ofReading words: [UnsafeRawBufferPointer], _ database: Int
-    ) -> (keys: [DatabaseKey], seconds: Double)? {
-        guard let streams = CommandSpec.place(ofStreamOption: "streams", words.count, { words[$0] }),
-            let block = CommandSpec.place(ofStreamOption: "block", words.count, { words[$0] }),
-            let milliseconds = integer(words[block + 1]), milliseconds >= 0
-        else { return nil }
-        let keys = words[(streams + 1)...].prefix((words.count - streams - 1) / 2)
-        return (keys.map { DatabaseKey(database: database, key: Array($0)) }, Double(milliseconds) / 1000)
-    }
-
-    /// What a command waits for where it finds nothing, and for how many seconds (0: for ever); nil where it does not wait.
-    package static func patience(of command: UnsafeRawBufferPointer) -> (keys: [DatabaseKey], seconds: Double)? {
-        guard var reader = CommandReader(command), let id = reader.id else { return nil }
-        var words: [UnsafeRawBufferPointer] = []
-        let timeout: Int
-        switch id {
-        case .blpop, .brpop, .bzpopmin, .bzpopmax, .blmove, .brpoplpush, .blmpop, .bzmpop:
-            while let word = reader.next() { words.append(word) }
-            timeout = id == .blmpop || id == .bzmpop ? 0 : words.count - 1
-        case .xread, .xreadgroup:
-            while let word = reader.next() { words.append(word) }
-            return self.patience(ofReading: words, reader.database)
-        default: return nil
-        }
-        guard words.count > 1, let seconds = CacheMachine.seconds(words[timeout]), seconds >= 0 else { return nil }
-        let keys: ArraySlice<UnsafeRawBufferPointer>
-        switch id {
-        case .blmove, .brpoplpush: keys = words[0..<1]
-        case .blmpop, .bzmpop:
-            guard let count = integer(words[1]), count > 0, count <= words.count - 2 else { return nil }
-            keys = words[2..<2 + Int(count)]
-        default: keys = words[0..<timeout]
-        }
-        return (keys.map { DatabaseKey(database: reader.database, key: Array($0)) }, seconds)
     }
 }

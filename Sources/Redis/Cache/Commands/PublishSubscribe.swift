@@ -56,7 +56,9 @@ package enum Notice: Sendable {
     case ready(DatabaseKey)
     /// A stream that clients wait for went.
     case vanished(DatabaseKey)
-    /// The command had too many of `changed`, `ready` and `vanished`, and the rest are left out.
+    /// Of a line in which clients wait for a key's elements.
+    case line(LineNotice)
+    /// The command had too many of `changed`, `ready`, `vanished` and `line`, and the rest are left out.
     case overflowed
     /// The command of a client that waits, as it is to be asked again.
     case settled([UInt8])
@@ -71,10 +73,10 @@ package enum Notice: Sendable {
 ///
 /// How many clients listen to what, at each node, is part of the state: PUBLISH and PUBSUB answer for all nodes. It lies in an
 /// area of its own, as records: the key is the kind, one byte, and the channel's name; the value, for each run that has
-/// listeners, u32 node, u64 run, u32 clients, by node.
+/// listeners, u32 node, u64 run, u32 clients, by node. The area's other records are waiting lines.
 extension CacheMachine {
     /// Databases 0 to 15 share the channels.
-    private func inSubscriptions<Result>(_ body: () -> Result) -> Result {
+    func inSubscriptions<Result>(_ body: () -> Result) -> Result {
         self.enter(area: Databases.subscriptions)
         defer { self.enter(area: Int(self.databases.area[self.database])) }
         return body()
@@ -183,7 +185,9 @@ extension CacheMachine {
     private func allListeners() -> [(name: [UInt8], counts: ListenerCounts)] {
         self.inSubscriptions {
             (self.firstShard..<self.firstShard + self.shardCount).flatMap { shard in
-                self.shards[shard].sortedRecords().map { (Array($0.key), ListenerCounts($0.value)) }
+                self.shards[shard].sortedRecords()
+                    .filter { $0.key.first.flatMap(ChannelKind.init) != nil }
+                    .map { (Array($0.key), ListenerCounts($0.value)) }
             }
         }
     }
@@ -262,7 +266,7 @@ extension CacheMachine {
 extension Notice {
     /// As it passes through the engine: u8 what it is; then u8 kind, u32 length of the channel, channel, message; or u32 node,
     /// u64 run; or u8 database, key; or u8 whether it is by key, u8 database, u32 length of the key, key, event; or
-    /// u64 microseconds, and for each word u32 length and its bytes; or a command; or keys, as such words.
+    /// u64 microseconds, and for each word u32 length and its bytes; or a command; or keys, as such words; or a `LineNotice`.
     var encoded: [UInt8] {
         var out: [UInt8] = []
         switch self {
@@ -294,6 +298,7 @@ extension Notice {
         case .invalidated(.everything): out = [8]
         case .scriptRead(let keys): out = [9] + Self.encode(keys)
         case .overflowed: out = [10]
+        case .line(let notice): out = [11] + notice.encoded
         }
         return out
     }
@@ -347,6 +352,9 @@ extension Notice {
             self = bytes[0] == 7 ? .invalidated(.keys(keys)) : .scriptRead(keys)
         case 8: self = .invalidated(.everything)
         case 10: self = .overflowed
+        case 11:
+            guard let notice = LineNotice(UnsafeRawBufferPointer(rebasing: bytes[1...])) else { return nil }
+            self = .line(notice)
         default: return nil
         }
     }

@@ -11,7 +11,7 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         /// So many jobs at most.
         case pop(Int)
         /// Its worker waits where there is none.
-        case wait
+        case wait(WaitingTicket)
         case message(Int)
         case other
     }
@@ -25,8 +25,8 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
     private var handedOutAgain = 0
     /// Where entries may be cut off the log has no one order: what each node has heard since its clients were last disconnected.
     private var heardSinceGap: [Int: (life: Int, messages: Set<Int>)] = [:]
-    /// By node: workers that wait there, and the process that they are connected to.
-    private lazy var waiting: [(count: Int, life: Int)] = self.nodes.map { _ in (0, 0) }
+    /// By node: workers that wait there and are not asking, the earliest first. Some may be of a process that has ended.
+    private lazy var waiting: [[WaitingTicket]] = self.nodes.map { _ in [] }
     /// Messages in the order of the log, and how many of them each node's present process has heard; nil: it has heard none yet.
     private var messages: [Int] = []
     private lazy var heard: [(count: Int?, life: Int)] = self.nodes.map { _ in (nil, 0) }
@@ -59,7 +59,7 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         switch draw {
         case 0..<5: self.ask(.push(made), .rpush, [jobs, word("job:\(made)")], node)
         case 5, 6: self.ask(.pop(3), .lpop, [jobs, word("3")], node)
-        case 7, 8: self.ask(.wait, .blpop, Self.wait, node)
+        case 7, 8: self.ask(for: WaitingTicket(place: 0, listener: Self.listener(node), client: UInt64(made)), node)
         case 9, 10: self.ask(.message(made), .publish, [word("news"), word("\(made)")], node)
         case 11, 12: self.ask(.other, .sadd, [word("tags"), word("\(number)"), word("\(number * 7)")], node)
         case 13: self.ask(.other, .spop, [word("tags")], node)
@@ -90,12 +90,16 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
     private func ask(
         _ question: Question, _ id: CommandID, _ words: [[UInt8]], _ node: SimulatedNode
     ) {
+        self.ask(question, CommandCoding.encode(id, words), node)
+    }
+
+    private func ask(_ question: Question, _ command: [UInt8], _ node: SimulatedNode) {
         self.begin(node)
         self.lastClient += 1
         let client = self.lastClient
         self.open[client] = question
         do {
-            try CommandCoding.encode(id, words).withUnsafeBytes {
+            try command.withUnsafeBytes {
                 _ = try node.core!.submit(.write, command: $0, from: client)
             }
             if self.options.bug == .publishesAtOnce, case .message(let number) = question {
@@ -136,7 +140,7 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
                 if self.mayLoseTails { continue }
                 throw Violation(.exactlyOnce, "job \(job) is handed out again, by node \(node.number)")
             }
-            if jobs.isEmpty, case .wait = question { self.changeWaiting(at: node, by: 1) }
+            if jobs.isEmpty, case .wait(let ticket) = question { self.wait(with: ticket, after: reply, node) }
         case .message, .other: break
         }
     }
@@ -148,11 +152,59 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
         }
     }
 
-    private func changeWaiting(at node: SimulatedNode, by step: Int) {
-        let waiting = self.waiting[node.index]
-        let count = (waiting.life == node.life ? waiting.count : 0) + step
-        self.waiting[node.index] = (count, node.life)
-        (node.core!.machine(of: .default) as? PlantedMachine)?.hasWaiting = count > 0
+    // MARK: Workers that wait
+
+    private static func listener(_ node: SimulatedNode) -> Listener {
+        Listener(node: node.number, run: UInt64(node.life))
+    }
+
+    /// Every other claim is short, so that some end while their workers wait.
+    private func ask(for worker: WaitingTicket, _ node: SimulatedNode) {
+        var command = CommandCoding.encode(.blpop, Self.wait)
+        if node.core!.hasAgreed(on: .waitingLines) {
+            let milliseconds: UInt32 = worker.client.isMultiple(of: 2) ? .max : 700
+            command += WaitingClaim(ticket: worker, milliseconds: milliseconds, demand: 1).encoded
+        }
+        self.ask(.wait(worker), command, node)
+    }
+
+    private func wait(with ticket: WaitingTicket, after reply: ArraySlice<UInt8>, _ node: SimulatedNode) {
+        let standing = reply.withUnsafeBytes { StandingReply($0) }
+        var worker = ticket
+        worker.place = standing?.place ?? ticket.place
+        self.changeWaiting(at: node) { workers in
+            workers.insert(worker, at: workers.firstIndex { $0.client > worker.client } ?? workers.count)
+        }
+        guard standing?.heldKeys.isEmpty == false else { return }
+        self.after(.milliseconds(WaitingLine.turnMilliseconds)) {
+            if self.phase == .faults, node.takesRequests { self.wake(at: node) { _ in true } }
+        }
+    }
+
+    /// The first worker that is meant asks again. False if there is none.
+    @discardableResult
+    private func wake(at node: SimulatedNode, where isMeant: (WaitingTicket) -> Bool) -> Bool {
+        var woken: WaitingTicket?
+        self.changeWaiting(at: node) { workers in
+            woken = workers.firstIndex(where: isMeant).map { workers.remove(at: $0) }
+        }
+        guard let woken else { return false }
+        self.ask(for: woken, node)
+        return true
+    }
+
+    private func changeWaiting(at node: SimulatedNode, _ change: (inout [WaitingTicket]) -> Void) {
+        var workers = self.waiting[node.index].filter { $0.listener == Self.listener(node) }
+        change(&workers)
+        self.waiting[node.index] = workers
+        (node.core!.machine(of: .default) as? PlantedMachine)?.hasWaiting = !workers.isEmpty
+    }
+
+    /// A worker that is not idle leaves the line. If it is only asking, it returns to its place with its next request.
+    private func call(_ ticket: WaitingTicket, in line: LineName, _ node: SimulatedNode) {
+        guard ticket.listener == Self.listener(node), !self.wake(at: node, where: { $0 == ticket }) else { return }
+        let departure = WaitingClaim(ticket: ticket, milliseconds: 0, demand: 1)
+        self.ask(.other, CommandCoding.stand(departure, for: line.source, at: [line.key]), node)
     }
 
     // MARK: Notices
@@ -161,11 +213,8 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
     func noticed(_ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws {
         guard let notice = bytes.withUnsafeBytes({ Notice($0) }) else { return }
         switch notice {
-        case .ready:
-            let waiting = self.waiting[node.index]
-            guard waiting.life == node.life, waiting.count > 0 else { return }
-            self.changeWaiting(at: node, by: -1)
-            self.ask(.wait, .blpop, Self.wait, node)
+        case .ready: self.wake(at: node) { _ in true }
+        case .line(.called(let ticket, let line)): self.call(ticket, in: line, node)
         case .message(_, _, let text):
             let number = Int(Clients.number(text[...]) ?? 0)
             guard
@@ -237,13 +286,14 @@ final class ApplicationLoad: WorldPart, SimulatedLoad {
             CommandCoding.encode(.blpop, Self.wait),
             CommandCoding.encode(.lpop, [Self.jobs, [0x33]]),
         ]
-        let lost = CommandList.commands(of: self.checks.tails.cutOff(.default)).count {
-            pops.contains($0.command.bytes)
+        let lostPops = CommandList.commands(of: self.checks.tails.cutOff(.default)).count { lost in
+            // A claim may follow the command.
+            pops.contains { lost.command.bytes.starts(with: $0) }
         }
-        guard self.handedOutAgain > 3 * lost, self.world.counts.disksLost + self.world.counts.holesFound == 0
+        guard self.handedOutAgain > 3 * lostPops, self.world.counts.disksLost + self.world.counts.holesFound == 0
         else { return }
         throw Violation(
-            .exactlyOnce, "\(self.handedOutAgain) jobs were handed out again, and \(lost) pops were cut off")
+            .exactlyOnce, "\(self.handedOutAgain) jobs were handed out again, and \(lostPops) pops were cut off")
     }
 }
 
