@@ -76,6 +76,71 @@ import Testing
         #expect(said == 2)
     }
 
+    /// The pipelines end with a reply that has a known place, so nothing can be missing or extra.
+    @Test(arguments: ["2", "3"], [false, true])
+    func pipelinesAreAnsweredInRedisOrder(version: String, isDeferred: Bool) throws {
+        let reference = try ReferenceServer()
+        let server = try TestServer(isDeferred: isDeferred)
+        defer { try? server.stop() }
+        var random = Random(seed: 78)
+        var requests = "HELLO \(version)\r\n"
+        for _ in 0..<600 {
+            let verb = ["", "P", "S"][random.index(below: 3)] + (random.chance(1, in: 2) ? "SUBSCRIBE" : "UNSUBSCRIBE")
+            switch random.index(below: 20) {
+            case 0: requests += "PING\r\n"
+            case 1: requests += "INCR n\r\n"
+            case 2: requests += "SUBSCRIBE\r\n"
+            // Redis ends several in the order of a hash table, so at most one is left.
+            case 3: requests += "UNSUBSCRIBE a b\r\nSUBSCRIBE c\r\nUNSUBSCRIBE\r\nUNSUBSCRIBE\r\n"
+            case 4, 5: requests += "\(verb) a c a\r\n"
+            default: requests += "\(verb) \(["a", "b", "c"][random.index(below: 3)])\r\n"
+            }
+        }
+        let transcripts = try [reference.connect(), server.connect()].map { socket in
+            let replies = try socket.rest(after: Array("\(requests)QUIT\r\n".utf8))
+            // The reply to HELLO names the server.
+            return replies.withUnsafeBytes { String(decoding: $0[(replyEnd($0, from: 0) ?? 0)...], as: UTF8.self) }
+        }
+        #expect(transcripts[0].hasSuffix("+OK\r\n") && transcripts[1] == transcripts[0])
+    }
+
+    @Test(arguments: ["", "P", "S"]) func aPipelineOfSubscriptionsIsOneCommandForEachRead(kind: String) throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let (listener, speaker) = (try server.connect(), try server.connect())
+        for (verb, listeners) in [("SUBSCRIBE", 1), ("UNSUBSCRIBE", 0)] {
+            let before = try server.inspect { _, backend in backend.index }
+            let requests = (0..<2000).flatMap { encode([Array("\(kind)\(verb)".utf8), Array("c\($0)".utf8)]) }
+            let names = try listener.replies(to: requests, count: 2000).map { Reply($0).elements[1].bytes }
+            #expect(names == (0..<2000).map { Array("c\($0)".utf8) })
+            #expect(try server.inspect { _, backend in backend.index } - before < 20)
+            #expect(try speaker.ask(kind == "S" ? "SPUBLISH" : "PUBLISH", "c1999", "x") == ":\(listeners)\r\n")
+            if listeners > 0 { _ = try listener.replies(to: [], count: 1) }
+        }
+    }
+
+    @Test func moreNamesThanOneCommandTakesAreAllCountedWhenConfirmed() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let (listener, names) = (try server.connect(), (0..<10_100).map { Array("\($0)".utf8) })
+        _ = try listener.replies(to: encode([Array("PSUBSCRIBE".utf8)] + names), count: names.count)
+        #expect(try server.connect().ask("PUBSUB", "NUMPAT") == ":10100\r\n")
+    }
+
+    @Test func aClientThatIsClosedWhileItUnsubscribesIsCountedOffOnce() throws {
+        let server = try TestServer(isDeferred: true)
+        defer { try? server.stop() }
+        let (staying, leaving) = (try server.connect(), try server.connect())
+        for listener in [staying, leaving] { _ = try listener.ask("SUBSCRIBE", "a") }
+        try server.inspect { _, backend in backend.isHeld = true }
+        try leaving.pushAll(Array("UNSUBSCRIBE a\r\n".utf8))
+        while try !server.inspect({ server, _ in server.connections.values.contains(where: \.isBlocked) }) {}
+        try server.inspect { server, _ in server.connections.values.first(where: \.isBlocked)?.close() }
+        while try server.inspect({ server, _ in server.connections.count }) > 1 {}
+        try server.inspect { _, backend in backend.isHeld = false }
+        #expect(try server.connect().ask("PUBSUB", "NUMSUB", "a") == "*2\r\n$1\r\na\r\n:1\r\n")
+    }
+
     @Test func endingManyPatternsLeavesTheOthers() throws {
         let server = try TestServer()
         defer { try? server.stop() }

@@ -10,7 +10,7 @@ struct PostponedRequest {
         case queued([UInt8])
         /// These two wait here until the node has started.
         case operation(RequestKind, [UInt8], GroupID)
-        case subscription(SubscriptionChange)
+        case subscriptions(SubscriptionBatch)
     }
 
     static let loading: StaticString =
@@ -22,7 +22,7 @@ struct PostponedRequest {
     var byteCount: Int {
         switch self.work {
         case .queued(let command), .operation(_, let command, _): command.count
-        case .subscription(let change): change.names.reduce(0) { $0 + $1.count }
+        case .subscriptions(let batch): batch.byteCount
         }
     }
 }
@@ -92,9 +92,9 @@ extension RedisConnection {
         case .operation(let kind, let command, let space):
             self.endPostponement()
             self.offer(kind, command, to: space, since: request.since)
-        case .subscription(let change):
+        case .subscriptions(let batch):
             self.postponed = nil
-            self.server.change(change, of: self)
+            self.server.begin(batch, of: self)
         }
         if self.postponed == nil { self.process() }
     }
@@ -110,7 +110,7 @@ extension RedisConnection {
         switch request.work {
         case .queued(let command): self.refuse(.busy, command)
         case .operation(_, let command, _): self.refuseAsLoading(command)
-        case .subscription: self.end { $0.error(PostponedRequest.loading) }
+        case .subscriptions(let batch): self.end(batch) { _ in self.answer { $0.error(PostponedRequest.loading) } }
         }
         self.process()
         return true

@@ -233,23 +233,6 @@ extension RedisConnection {
         }
     }
 
-    /// After all that was asked before; what comes after waits.
-    func begin(_ change: SubscriptionChange) {
-        self.isBlocked = true
-        if self.replies.owed.isEmpty {
-            self.server.change(change, of: self)
-        } else {
-            self.replies.owe(.subscription(change))
-        }
-    }
-
-    /// It took effect, or did not; `body` makes the answer.
-    func end(_ body: (inout ReplyBuffer) -> Void) {
-        self.isBlocked = false
-        self.answer(body)
-        if self.intake.isPaused { self.resume() }
-    }
-
     /// What was not asked for, in the protocol that the client speaks. Between replies, never within one.
     func push(_ bytes: [UInt8]) {
         self.replies.output.writeBytes(bytes)

@@ -55,15 +55,7 @@ extension RedisConnection {
         }
         self.markDirty()
         self.sendInvalidations(after: purpose)
-        while let next = self.replies.takeReady() {
-            switch next {
-            case .operation: break
-            case .subscription where self.isClosing: break
-            case .subscription(let change): return self.server.change(change, of: self)
-            case .local(let bytes): self.replies.output.writeBytes(bytes)
-            case .close: return self.finish()
-            }
-        }
+        guard self.sendReadyReplies() else { return }
         if self.waitingAdministration != nil { self.startWaitingAdministration() }
         if self.intake.isPaused, self.waitsForElements {
             // What was asked before is answered: from now on its end is to be seen.
@@ -75,6 +67,25 @@ extension RedisConnection {
             self.process()
             self.server.backend?.turn()
         }
+    }
+
+    /// Goes on with what is owed, up to the next operation. False if it has come to a batch of subscriptions, or to the end.
+    @discardableResult
+    func sendReadyReplies() -> Bool {
+        while let next = self.replies.takeReady() {
+            switch next {
+            case .operation: break
+            case .subscriptions where self.isClosing: break
+            case .subscriptions(let batch):
+                self.server.begin(batch, of: self)
+                return false
+            case .local(let bytes): self.replies.output.writeBytes(bytes)
+            case .close:
+                self.finish()
+                return false
+            }
+        }
+        return true
     }
 
     private static let nothingDone = Array("-NOQUORUM nothing was written".utf8)
@@ -160,7 +171,12 @@ extension RedisConnection {
         } else {
             var buffer = ByteBuffer()
             self.local.bytes.withUnsafeBytes { ReplyConversion.append($0, version: self.state.version, to: &buffer) }
-            self.replies.owe(.local(Array(buffer.readableBytesView)))
+            let reply = Array(buffer.readableBytesView)
+            if let batch = self.gathering {
+                batch.steps.append(.refusal(reply))
+            } else {
+                self.replies.owe(.local(reply))
+            }
         }
     }
 

@@ -97,6 +97,10 @@ final class RedisConnection: ChannelInboundHandler {
     var copying = (takesMark: false, isFileOnly: false, shard: Int64?.none)
     /// What it listens to; with what it has asked for and not yet got.
     var subscriptions: Set<Subscription> = []
+    /// The batch that further subscriptions join. Only while input is processed.
+    var gathering: SubscriptionBatch?
+    /// The batch that is on its way to the log.
+    var unconfirmed: SubscriptionBatch?
     /// Those that hold, as Redis counts them: shard channels, and all others.
     var listening = (shard: 0, other: 0)
     var mixed: [ClientState.Queued] = []
@@ -276,6 +280,11 @@ final class RedisConnection: ChannelInboundHandler {
             while !self.isClosing, !self.shouldPause {
                 let isTrusted = self.isAuthenticated && self.port != .sentinel
                 switch self.intake.parse(bytes, from: consumed, isTrusted: isTrusted) {
+                case .command where self.gathering != nil && !self.isSubscription(in: bytes):
+                    // It is parsed again when the batch is confirmed.
+                    self.endGathering()
+                case .failed where self.gathering != nil:
+                    self.endGathering()
                 case .command(let end):
                     if !isTimed { (self.lastCommandAt, isTimed) = (.now(), true) }
                     consumed = end
@@ -295,6 +304,7 @@ final class RedisConnection: ChannelInboundHandler {
                 }
             }
         }
+        self.endGathering()
         self.intake.putBack(&input, consumed: consumed)
         if self.waitsForElements || self.postponed != nil, self.intake.heldBytes < Self.flushBytes {
             // Goes on reading: a client that ends its connection is not to be handed a job, and may have asked elsewhere.

@@ -10,7 +10,7 @@ final class ReplyQueue {
         case operation(RedisConnection.Purpose, version: Int, isSilent: Bool, bytes: Int)
         /// Waits for what was asked before it.
         case local([UInt8])
-        case subscription(SubscriptionChange)
+        case subscriptions(SubscriptionBatch)
         case close
     }
 
@@ -47,7 +47,7 @@ final class ReplyQueue {
         switch reply {
         case .operation: self.burst += 1
         case .local(let bytes): self.owedBytes += bytes.count
-        case .subscription, .close: break
+        case .subscriptions, .close: break
         }
         self.owed.append(reply)
     }
@@ -78,7 +78,7 @@ final class ReplyQueue {
         switch self.owed.first {
         case .operation, nil: return nil
         case .local(let bytes): self.owedBytes -= bytes.count
-        case .subscription, .close: break
+        case .subscriptions, .close: break
         }
         return self.owed.removeFirst()
     }

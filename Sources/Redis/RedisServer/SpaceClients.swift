@@ -102,6 +102,8 @@ extension RedisServer {
         self.trackers.spaceDropped(space)
         guard let clients = self.spaces[space] else { return }
         self.endListeners(in: space)
+        // Their batches will get no reply.
+        for id in clients.subscribers.saying.compactMap(\.connection) { self.connections[id]?.close() }
         for id in clients.waiting.clients.keys { _ = self.unblock(id, .spaceDropped) }
         self.spaces[space] = nil
         self.speakers[clients.speaker] = nil

@@ -14,14 +14,6 @@ struct Subscription: Hashable, Comparable {
     }
 }
 
-/// A client begins to listen, or ends it.
-struct SubscriptionChange {
-    var kind: ChannelKind
-    var begins: Bool
-    /// As the client named them; none where it ends with all of the kind.
-    var names: [[UInt8]]
-}
-
 /// Who of this node's clients listens to what in a space.
 struct Subscribers {
     /// A subscriber's messages that wait for it to read them.
@@ -37,7 +29,7 @@ struct Subscribers {
     /// What the others have not been told.
     var unsaid: Set<Subscription> = []
     /// What is on its way to them, and for whom.
-    var saying: Deque<(subscriptions: [Subscription], connection: ConnectionID, change: SubscriptionChange?)> = []
+    var saying: Deque<(subscriptions: [Subscription], connection: ConnectionID?)> = []
 
     mutating func add(_ id: ConnectionID, to subscription: Subscription) {
         if subscription.kind == .pattern { self.patterns.insert(subscription) }
@@ -56,6 +48,16 @@ struct Subscribers {
         let count = self.wanted[subscription, default: 0] + change
         self.wanted[subscription] = count == 0 ? nil : count
         self.unsaid.insert(subscription)
+    }
+
+    /// Counts a batch's changes. With a `sign` of -1 it takes them back.
+    mutating func want(_ batch: SubscriptionBatch, sign: Int) {
+        for subscription in batch.added { self.want(subscription, sign) }
+        for subscription in batch.removed { self.want(subscription, -sign) }
+    }
+
+    func listens(_ id: ConnectionID, to subscription: Subscription) -> Bool {
+        self.listeners[subscription]?.contains(id) ?? false
     }
 
     /// As much of `unsaid` as fits into one command.
@@ -78,45 +80,53 @@ struct Subscribers {
 /// from there on, and is confirmed then. A node says its counts itself, one after the other, and not as the clients that
 /// change them: of two that change the same count the later one would else be overtaken by the earlier.
 extension RedisServer {
-    func change(_ change: SubscriptionChange, of connection: RedisConnection) {
+    /// All that the client has asked before is answered, and what it sends next waits.
+    func begin(_ batch: SubscriptionBatch, of connection: RedisConnection) {
         let clients = self.clients(besides: connection)
-        let names = change.names.map { Subscription(space: clients.space, kind: change.kind, name: $0) }
-        if change.begins {
-            for subscription in names where connection.subscriptions.insert(subscription).inserted {
-                clients.subscribers.want(subscription, 1)
-            }
-        } else {
-            for subscription in Set(names).intersection(connection.subscriptions) {
-                clients.subscribers.want(subscription, -1)
-            }
+        batch.plan(in: clients.space, after: connection.subscriptions)
+        connection.subscriptions.formUnion(batch.added)
+        connection.unconfirmed = batch
+        clients.subscribers.want(batch, sign: 1)
+
+        // The commands leave in one turn, and so share an entry. This loop counts as one of them, because a reply may come
+        // before the next is sent.
+        batch.unanswered = 1
+        var refusal: Replication.Refusal?
+        while !clients.subscribers.unsaid.isEmpty, refusal == nil, batch.failure == nil {
+            batch.unanswered += 1
+            refusal = self.noteListeners(clients, for: connection.id)
+            if refusal != nil { batch.unanswered -= 1 }
         }
-        guard !clients.subscribers.unsaid.isEmpty else { return self.confirm(change, to: connection, clients) }
-        guard let refusal = self.noteListeners(clients, for: connection.id, change) else { return }
-        self.takeBack(change, of: connection, clients)
-        if self.backend?.hasServed == false, self.isStarting {
-            return connection.postpone(PostponedRequest(work: .subscription(change)))
-        }
-        guard case .unknownGroup = refusal else {
+        let isStarting = self.backend?.hasServed == false && self.isStarting
+        switch refusal {
+        case nil:
+            self.noteAnswer(to: connection, clients)
+        case _ where isStarting && batch.unanswered == 1:
+            self.takeBack(batch, of: connection, clients)
+            connection.postpone(PostponedRequest(work: .subscriptions(batch)))
+        case .unknownGroup:
+            self.takeBack(batch, of: connection, clients)
+            connection.end(batch) { _ in connection.answer { $0.error(RedisConnection.isDropped) } }
+            self.spaceDropped(clients.space)
+        default:
             let text = "LOADING NOQUORUM this node cannot register the subscription with its peers: try again"
-            return connection.fail(change, with: Array(text.utf8))
+            batch.failure = Array(text.utf8)
+            self.noteAnswer(to: connection, clients)
         }
-        connection.end { $0.error(RedisConnection.isDropped) }
-        self.spaceDropped(clients.space)
     }
 
-    /// Tells the others what has changed.
+    /// Tells the others what has changed, as far as it fits into one command.
+    /// - Parameter connection: its batch waits for the reply.
     /// - Returns: why nothing was taken; nil where it was.
     @discardableResult
-    func noteListeners(
-        _ clients: SpaceClients, for connection: ConnectionID = 0, _ change: SubscriptionChange? = nil
-    ) -> Replication.Refusal? {
-        guard !clients.subscribers.unsaid.isEmpty, let backend = self.backend else { return nil }
-        guard backend.hasServed else { return .busy }
+    func noteListeners(_ clients: SpaceClients, for connection: ConnectionID? = nil) -> Replication.Refusal? {
+        guard !clients.subscribers.unsaid.isEmpty else { return nil }
+        guard let backend = self.backend, backend.hasServed else { return .busy }
         let said = clients.subscribers.nextToSay
         let command = CommandCoding.subscriptions(
             of: backend.listener, said.map { ($0.kind, $0.name, clients.subscribers.wanted[$0, default: 0]) })
         clients.subscribers.unsaid.subtract(said)
-        clients.subscribers.saying.append((said, connection, change))
+        clients.subscribers.saying.append((said, connection))
         // The speaker serves many connections, so it cannot wait in the queue.
         let outcome = backend.submit(.write, command, from: clients.speaker, to: clients.space, mayWait: false)
         guard case .failure(let refusal) = outcome else { return nil }
@@ -131,55 +141,52 @@ extension RedisServer {
         let isDone = reply.first == 0x2b
         // Whether or not it took effect: the count of then is said again.
         if !isDone { clients.subscribers.unsaid.formUnion(said.subscriptions) }
-        guard let change = said.change, let connection = self.connections[said.connection] else { return }
-        if isDone { return self.confirm(change, to: connection, clients) }
-        self.takeBack(change, of: connection, clients)
-        connection.fail(change, with: Array(reply.dropFirst().dropLast(2)))
+        guard let connection = said.connection.flatMap({ self.connections[$0] }) else { return }
+        if !isDone { connection.unconfirmed?.failure = Array(reply.dropFirst().dropLast(2)) }
+        self.noteAnswer(to: connection, clients)
     }
 
-    private func takeBack(_ change: SubscriptionChange, of connection: RedisConnection, _ clients: SpaceClients) {
-        for name in Set(change.names) {
-            let subscription = Subscription(space: clients.space, kind: change.kind, name: name)
-            let listens = clients.subscribers.listeners[subscription]?.contains(connection.id) ?? false
-            if change.begins {
-                guard !listens, connection.subscriptions.remove(subscription) != nil else { continue }
-                clients.subscribers.want(subscription, -1)
-            } else if listens {
-                clients.subscribers.want(subscription, 1)
-            }
+    /// The connection's batch ends with the last of its commands.
+    private func noteAnswer(to connection: RedisConnection, _ clients: SpaceClients) {
+        guard let batch = connection.unconfirmed else { return }
+        batch.unanswered -= 1
+        guard batch.unanswered == 0 else { return }
+        if let failure = batch.failure {
+            self.takeBack(batch, of: connection, clients)
+            connection.end(batch) { connection.fail($0, with: failure) }
+        } else {
+            connection.unconfirmed = nil
+            connection.subscriptions.subtract(batch.removed)
+            connection.end(batch) { self.confirm($0, to: connection, clients) }
         }
     }
 
+    private func takeBack(_ batch: SubscriptionBatch, of connection: RedisConnection, _ clients: SpaceClients) {
+        connection.unconfirmed = nil
+        connection.subscriptions.subtract(batch.added)
+        clients.subscribers.want(batch, sign: -1)
+    }
+
     private func confirm(_ change: SubscriptionChange, to connection: RedisConnection, _ clients: SpaceClients) {
-        let verb: StaticString =
-            switch (change.kind, change.begins) {
-            case (.channel, true): "subscribe"
-            case (.channel, false): "unsubscribe"
-            case (.pattern, true): "psubscribe"
-            case (.pattern, false): "punsubscribe"
-            case (.shard, true): "ssubscribe"
-            case (.shard, false): "sunsubscribe"
-            }
-        connection.end { reply in
+        connection.answer { reply in
             for name in change.names {
                 let subscription = Subscription(space: clients.space, kind: change.kind, name: name)
-                if change.begins {
-                    if !(clients.subscribers.listeners[subscription]?.contains(connection.id) ?? false) {
-                        clients.subscribers.add(connection.id, to: subscription)
-                        connection.countListening(change.kind, 1)
-                    }
-                } else if connection.subscriptions.remove(subscription) != nil {
+                let listens = clients.subscribers.listens(connection.id, to: subscription)
+                if change.begins, !listens {
+                    clients.subscribers.add(connection.id, to: subscription)
+                    connection.countListening(change.kind, 1)
+                } else if !change.begins, listens {
                     clients.subscribers.remove(connection.id, from: subscription)
                     connection.countListening(change.kind, -1)
                 }
                 reply.push(3)
-                reply.bulk(verb)
+                reply.bulk(change.verb)
                 reply.bulk(name)
                 reply.integer(Int64(change.kind == .shard ? connection.listening.shard : connection.listening.other))
             }
             if change.names.isEmpty {
                 reply.push(3)
-                reply.bulk(verb)
+                reply.bulk(change.verb)
                 reply.null()
                 reply.integer(Int64(change.kind == .shard ? connection.listening.shard : connection.listening.other))
             }
@@ -188,6 +195,10 @@ extension RedisServer {
 
     /// At once: the client is gone, or starts anew.
     func unsubscribe(_ connection: RedisConnection) {
+        // What it was about to end would otherwise be counted off twice.
+        if let batch = connection.unconfirmed, let clients = self.spaces[connection.space] {
+            self.takeBack(batch, of: connection, clients)
+        }
         guard !connection.subscriptions.isEmpty else { return }
         let ended = connection.subscriptions
         connection.subscriptions = []
@@ -261,26 +272,60 @@ extension RedisConnection {
         guard (1..<arguments.count).allSatisfy({ arguments[$0].count <= Subscribers.maxNameBytes }) else {
             return self.fail("ERR a channel or pattern may have 13 MiB at most")
         }
-        self.begin(
+        self.gather(
             SubscriptionChange(kind: kind, begins: true, names: (1..<arguments.count).map { Array(arguments[$0]) }))
     }
 
     func unsubscribe(_ kind: ChannelKind, _ arguments: RedisArguments) {
-        let names =
-            arguments.count == 1
-            ? self.subscriptions.filter { $0.kind == kind && $0.space == self.space }.sorted().map(\.name)
-            : (1..<arguments.count).map { Array(arguments[$0]) }
-        self.begin(SubscriptionChange(kind: kind, begins: false, names: names))
+        self.gather(
+            SubscriptionChange(kind: kind, begins: false, names: (1..<arguments.count).map { Array(arguments[$0]) }))
+    }
+
+    private func gather(_ change: SubscriptionChange) {
+        if self.gathering == nil {
+            let batch = SubscriptionBatch()
+            self.gathering = batch
+            self.replies.owe(.subscriptions(batch))
+        }
+        self.gathering?.steps.append(.change(change))
+    }
+
+    /// Whether the request that the parser has found may join a batch.
+    func isSubscription(in input: UnsafeRawBufferPointer) -> Bool {
+        let parser = self.intake.parser
+        guard let name = parser.arguments.first else { return false }
+        func command(in bytes: UnsafeRawBufferPointer) -> CommandSpec? {
+            CommandTable.spec(named: UnsafeRawBufferPointer(rebasing: bytes[name]))
+        }
+        let spec = parser.isUnquoted ? parser.unquoted.withUnsafeBytes(command) : command(in: input)
+        return spec.map { Self.isSubscription($0.id) } ?? false
+    }
+
+    /// The batch is complete. It begins after all that was asked before, and what comes after it waits.
+    func endGathering() {
+        guard self.gathering != nil else { return }
+        self.gathering = nil
+        self.isBlocked = true
+        self.sendReadyReplies()
+    }
+
+    /// The batch has taken effect, or has failed. `answer` replies to one of its changes.
+    func end(_ batch: SubscriptionBatch, answer: (SubscriptionChange) -> Void) {
+        self.isBlocked = false
+        for step in batch.steps where !self.isClosing {
+            switch step {
+            case .change(let change): answer(change)
+            case .refusal(let reply): self.write(reply)
+            }
+        }
+        if self.intake.isPaused { self.resume() }
     }
 
     /// Libraries that resubscribe by themselves may ignore the error. So a connection that has no other use is closed,
     /// which makes them try again.
     fileprivate func fail(_ change: SubscriptionChange, with error: [UInt8]) {
-        guard change.begins, self.subscriptions.isEmpty, self.usedSpace != self.space, !self.isClosing else {
-            return self.end { $0.error(error) }
-        }
         self.answer { $0.error(error) }
-        self.closeAfterReplies()
+        if change.begins, self.subscriptions.isEmpty, self.usedSpace != self.space { self.closeAfterReplies() }
     }
 
     func subscriptionCount(_ kind: ChannelKind) -> Int { self.subscriptions.count { $0.kind == kind } }
