@@ -5,6 +5,7 @@ import Terminal
 
 /// `kintsugi`.
 public struct KintsugiCommand: ParsableCommand {
+    // Every command states its name. Deriving the names from the types would cost each run a quarter of its start.
     public static let configuration = CommandConfiguration(
         commandName: "kintsugi",
         abstract:

@@ -21,6 +21,7 @@ struct DatabaseCommand: ParsableCommand {
 
     struct Export: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "export",
             abstract: "Write a database to a file.",
             discussion: """
                 Writes a plain SQLite file or, with --sql, a PostgreSQL dump. The file appears once it is complete \
@@ -93,6 +94,7 @@ struct DatabaseCommand: ParsableCommand {
 
     struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "import",
             abstract: "Read a database from a file, into a space that is new or empty.",
             discussion: """
                 Clients see none of a SQLite file until all of it is there. Any other file is run as SQL, which \

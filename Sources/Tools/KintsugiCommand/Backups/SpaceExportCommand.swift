@@ -10,6 +10,7 @@ import Terminal
 extension SpaceCommand {
     struct Export: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "export",
             abstract: "Back up a cache to a file, consistently and without blocking writers.",
             discussion: """
                 The file is in Redis's RDB format, version 10: `kintsugi space import` restores it, and Redis 7, \

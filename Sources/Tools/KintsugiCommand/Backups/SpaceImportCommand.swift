@@ -9,6 +9,7 @@ import Terminal
 extension SpaceCommand {
     struct Import: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "import",
             abstract: "Restore a cache from files, or move a PostgreSQL database in.",
             discussion: """
                 Takes what `kintsugi space export` writes, and what Redis (2.6 to 8.8) and Valkey (up to 9.1) save: dump.rdb. The file \

@@ -20,6 +20,7 @@ struct AuthorityCommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Print the authority's certificate, in PEM form. This is what `kintsugi ca` does.")
         @Option(
             help: ArgumentHelp(
@@ -58,6 +59,7 @@ struct AuthorityCommand: ParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "create",
             abstract: "Give an authority to a cluster that was made without `init --tls`.",
             discussion: "It changes nothing for clients until you restart the nodes with the setting `tls`.")
         @OptionGroup var target: Target
@@ -75,6 +77,7 @@ struct AuthorityCommand: ParsableCommand {
 
     struct Rotate: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rotate",
             abstract: "Replace the authority while the cluster serves.",
             discussion: """
                 Every node gets a new certificate at once, and open connections stay. Until the overlap ends, clients may \

@@ -4,6 +4,7 @@ import ArgumentParser
 extension ClusterCommand {
     struct Balance: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "balance",
             abstract: "Show or set how leaders and replicas are spread over the nodes.",
             discussion: """
                 A new cluster begins with `on`, an upgraded one with `leaders`. Setting a mode also releases the leaders \

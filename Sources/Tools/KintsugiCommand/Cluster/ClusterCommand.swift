@@ -29,6 +29,7 @@ struct ClusterCommand: ParsableCommand {
 
     struct Start: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "start",
             abstract: "Start nodes in the background; start a stopped cluster again.",
             discussion: """
                 Returns when a read through every node has succeeded. Settings for the nodes come from the environment, \
@@ -88,7 +89,8 @@ struct ClusterCommand: ParsableCommand {
     }
 
     struct Stop: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Stop all nodes gracefully, and keep their data.")
+        static let configuration = CommandConfiguration(
+            commandName: "stop", abstract: "Stop all nodes gracefully, and keep their data.")
         @OptionGroup var directory: Directory
 
         private struct Stopped: Encodable {
@@ -111,6 +113,7 @@ struct ClusterCommand: ParsableCommand {
 
     struct Kill: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "kill",
             abstract: "Send a node a signal: KILL, STOP, CONT or TERM.",
             discussion: "  kintsugi cluster kill --node 2 --signal STOP --dir /tmp/k")
 
@@ -147,6 +150,7 @@ struct ClusterCommand: ParsableCommand {
 
     struct Restart: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "restart",
             abstract: "Restart one node, or do a rolling restart of all.",
             discussion: """
                 Clients of the other nodes see no errors.

@@ -7,6 +7,7 @@ struct KeyCommand: ParsableCommand {
 
     struct Rotate: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rotate",
             abstract: "Replace the cluster's key while the cluster serves.",
             discussion: """
                 All nodes have to be up. Afterwards the old seed and join files no longer admit a node: \

@@ -77,6 +77,7 @@ extension NodePlan {
 extension NodeCommand {
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "remove",
             abstract: "Remove a node from the cluster. Its process answers pending requests and exits.",
             discussion: """
                 Returns when the node is removed. A removal that lowers fault tolerance needs --force.
@@ -96,6 +97,7 @@ extension NodeCommand {
 
     struct Replace: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "replace",
             abstract: "Replace a node with one that you have added. The old node exits.",
             discussion: """
                   kintsugi node add 5=10.0.0.5:7105 --spare --out node5.join \\
@@ -120,6 +122,7 @@ extension NodeCommand {
 
     struct Drain: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "drain",
             abstract: "Demote a node to a non-voter for maintenance.",
             discussion: """
                 It leads nothing, keeps its data up to date while it runs, and serves its clients. It may be stopped and started.

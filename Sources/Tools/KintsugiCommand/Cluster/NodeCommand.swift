@@ -24,6 +24,7 @@ struct NodeCommand: ParsableCommand {
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "add",
             abstract: "Add a node, and print its join file.",
             discussion: """
                 The file holds the cluster's key and password: keep it secret. The same command again prints it again.
@@ -89,6 +90,7 @@ struct NodeCommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the nodes, with their states, addresses, spaces and releases.")
         @OptionGroup var target: Target
 

@@ -10,11 +10,15 @@ extension [NodeStatus] {
 
     /// The spaces that none of the nodes can serve. Each shard counts as one.
     var unserved: [String] {
-        let answering = self.filter { $0.spaces != nil }
         let leaderless = self.withoutLeader
-        return Set(answering.flatMap { $0.spaces! }).sorted().filter { space in
-            answering.allSatisfy { !$0.spaces!.contains(space) || ($0.unserved ?? leaderless).contains(space) }
+        var known: Set<String> = []
+        var served: Set<String> = []
+        for status in self {
+            let spaces = Set(status.spaces ?? [])
+            known.formUnion(spaces)
+            served.formUnion(spaces.subtracting(status.unserved ?? leaderless))
         }
+        return known.subtracting(served).sorted()
     }
 
     /// Sentences about groups that nobody leads.

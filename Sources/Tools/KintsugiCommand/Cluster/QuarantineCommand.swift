@@ -19,7 +19,8 @@ struct QuarantineCommand: ParsableCommand {
         subcommands: [List.self, Show.self, Replay.self, Drop.self])
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List quarantined writes by space and incident.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List quarantined writes by space and incident.")
         @OptionGroup var target: Target
 
         func run() throws {
@@ -43,6 +44,7 @@ struct QuarantineCommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show each write, with its time and the node that received it.")
         @Argument(help: "An ID from `list`, such as q-12.") var id: String
         @OptionGroup var target: Target
@@ -59,6 +61,7 @@ struct QuarantineCommand: ParsableCommand {
 
     struct Replay: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "replay",
             abstract: "Replay the writes, skipping keys and rows that have changed since.")
         @Argument(help: "An ID from `list`, such as q-12.") var id: String
         @Flag(help: "Show the plan without applying it.") var dryRun = false
@@ -73,7 +76,8 @@ struct QuarantineCommand: ParsableCommand {
     }
 
     struct Drop: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Permanently delete quarantined writes.")
+        static let configuration = CommandConfiguration(
+            commandName: "drop", abstract: "Permanently delete quarantined writes.")
         @Argument(help: "An ID from `list`, such as q-12.") var id: String
         @OptionGroup var target: Target
 

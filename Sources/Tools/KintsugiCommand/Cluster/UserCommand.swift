@@ -67,7 +67,8 @@ struct UserCommand: ParsableCommand {
     }
 
     struct Add: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Add a user, and show its password and S3 key.")
+        static let configuration = CommandConfiguration(
+            commandName: "add", abstract: "Add a user, and show its password and S3 key.")
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var rights: Rights
         @OptionGroup var password: NewPassword
@@ -85,14 +86,16 @@ struct UserCommand: ParsableCommand {
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the users and their rights.")
+        static let configuration = CommandConfiguration(
+            commandName: "list", abstract: "List the users and their rights.")
         @OptionGroup var target: Target
 
         func run() throws { try self.target.show(.user(.list), UserCommand.table) }
     }
 
     struct Grant: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Set, lower or remove a user's right in spaces.")
+        static let configuration = CommandConfiguration(
+            commandName: "grant", abstract: "Set, lower or remove a user's right in spaces.")
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var rights: Rights
         @OptionGroup var target: Target
@@ -105,7 +108,8 @@ struct UserCommand: ParsableCommand {
     }
 
     struct Passwd: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Give a user a new password and a new S3 key.")
+        static let configuration = CommandConfiguration(
+            commandName: "passwd", abstract: "Give a user a new password and a new S3 key.")
         @Argument(help: "The user's name.") var name: String
         @Flag(help: "Keep the old password and key valid until --drop-old.") var keepOld = false
         @Flag(help: "Revoke the older of two passwords, and set no new one.") var dropOld = false
@@ -128,7 +132,8 @@ struct UserCommand: ParsableCommand {
     }
 
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user, and end its connections.")
+        static let configuration = CommandConfiguration(
+            commandName: "remove", abstract: "Remove a user, and end its connections.")
         @Argument(help: "The user's name.") var name: String
         @OptionGroup var target: Target
 

@@ -11,6 +11,7 @@ struct ConfigCommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Print each setting and where it came from.",
             discussion: """
                 Shows what the node of this host, or of --dir, runs with:

@@ -14,6 +14,7 @@ struct JournalCommand: ParsableCommand {
 
     struct Inspect: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "inspect",
             abstract: "Print segments, batches, entries and snapshots.",
             discussion: "  kintsugi journal inspect /var/lib/kintsugi")
         @Argument(help: "A stopped node's data directory.") var dir: String
@@ -24,6 +25,7 @@ struct JournalCommand: ParsableCommand {
 
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "verify",
             abstract: "Verify every block, and explain what the next start does about corruption.",
             discussion: """
                 Exits 0 if nothing is corrupt, 1 if something is, and 73 if the directory is not a node's or is in \

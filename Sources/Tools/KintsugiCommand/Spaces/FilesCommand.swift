@@ -22,6 +22,7 @@ struct FilesCommand: ParsableCommand {
 
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "check",
             abstract: "Count the replicas of a space's chunks on all nodes.",
             discussion: """
                 Small files are replicated through the log. Larger ones are stored in chunks, which this command \
@@ -42,6 +43,7 @@ struct FilesCommand: ParsableCommand {
 
     struct Repair: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "repair",
             abstract: "Verify all replicas now, and repair those that are corrupt or missing.",
             discussion: """
                 Nodes do this automatically within `scrub.interval` (7 days). This command reads up to 100 MB/s on \
@@ -134,6 +136,7 @@ struct FilesCommand: ParsableCommand {
 
     struct Key: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "key",
             abstract: "Manage access keys for single buckets.",
             discussion: """
                 kintsugi files key create photos --can read --dir /tmp/k
@@ -142,7 +145,8 @@ struct FilesCommand: ParsableCommand {
             subcommands: [Create.self, List.self, Drop.self])
 
         struct Create: ParsableCommand {
-            static let configuration = CommandConfiguration(abstract: "Create a key. Its secret is shown only once.")
+            static let configuration = CommandConfiguration(
+                commandName: "create", abstract: "Create a key. Its secret is shown only once.")
             @Argument(help: "The space.") var space: String
             @Option(help: "read or write.") var can = "write"
             @OptionGroup var target: Target
@@ -159,7 +163,8 @@ struct FilesCommand: ParsableCommand {
         }
 
         struct List: ParsableCommand {
-            static let configuration = CommandConfiguration(abstract: "Show the keys of all spaces.")
+            static let configuration = CommandConfiguration(
+                commandName: "list", abstract: "Show the keys of all spaces.")
             @OptionGroup var target: Target
 
             func run() throws {
@@ -173,6 +178,7 @@ struct FilesCommand: ParsableCommand {
 
         struct Drop: ParsableCommand {
             static let configuration = CommandConfiguration(
+                commandName: "drop",
                 abstract: "Revoke a key. Takes effect within 5 s.",
                 discussion: "The master key is replaced with a new one, which `kintsugi files env` shows.")
             @Argument(help: "The access key.") var key: String

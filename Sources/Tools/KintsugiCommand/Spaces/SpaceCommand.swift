@@ -29,6 +29,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "create",
             abstract: "Create a space, and wait until it serves.",
             discussion: """
                   kintsugi space create sessions --dir /tmp/k
@@ -129,6 +130,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct Alter: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "alter",
             abstract: "Change a space's strategy, replicas, reads, limits or protection online.",
             discussion: """
                 A change of strategy loses nothing: writes wait for some milliseconds. All replicas must be up.
@@ -272,6 +274,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "list",
             abstract: "List the spaces, with their replicas, leaders, sizes and fault tolerance.")
         @OptionGroup var target: Target
 
@@ -280,6 +283,7 @@ struct SpaceCommand: ParsableCommand {
 
     struct Drop: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "drop",
             abstract: "Permanently delete a space and its data. Its number is not reused.")
         @Argument(help: "The space's name.") var name: String
         @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false

@@ -8,6 +8,7 @@ import Terminal
 extension SpaceCommand {
     struct Rebuild: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rebuild",
             abstract: "Clone one copy of a space of kind postgres again.",
             discussion: """
                 The other copies must be able to commit without it. A primary hands over first. The old data stays until \

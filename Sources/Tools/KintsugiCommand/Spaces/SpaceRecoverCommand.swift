@@ -10,6 +10,7 @@ import Terminal
 extension SpaceCommand {
     struct Recover: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "recover",
             abstract: "Continue a space from an older replica, after its up-to-date replicas are permanently lost.",
             discussion: """
                 A space has no leader if all its in-sync replicas are lost, or under consensus a majority of its replicas. \

@@ -4,6 +4,7 @@ import ArgumentParser
 extension SpaceCommand {
     struct Retry: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "retry",
             abstract: "Try the command that a space has halted before again.",
             discussion: """
                 Use it when the nodes have more memory. Nothing is lost. The halted replicas try one after another, since \

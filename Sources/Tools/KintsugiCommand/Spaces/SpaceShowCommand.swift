@@ -6,6 +6,7 @@ import Terminal
 extension SpaceCommand {
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "show",
             abstract: "Show a space's shards, replicas, zones and availability, and the failures that it survives.",
             discussion: "  kintsugi space show sessions --dir /tmp/k")
 

@@ -9,6 +9,7 @@ import Terminal
 extension SpaceCommand {
     struct Skip: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "skip",
             abstract: "Skip the command that a space has halted before, because it crashes the replicas.",
             discussion: """
                 Replicas skip such a command by themselves if all can prove that they never got past it. Otherwise a \

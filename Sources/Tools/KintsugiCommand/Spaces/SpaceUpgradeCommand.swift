@@ -8,6 +8,7 @@ import Terminal
 extension SpaceCommand {
     struct Upgrade: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "upgrade",
             abstract: "Take a space of kind postgres to a newer major version.",
             discussion: """
                 Each node with a copy needs both versions, and room for a second copy. The space does not serve while its \

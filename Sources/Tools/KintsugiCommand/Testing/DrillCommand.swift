@@ -16,6 +16,7 @@ struct DrillCommand: ParsableCommand {
 
     struct Rot: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "rot",
             abstract: "Corrupt a stopped node's files, start it under load, and check the repair.",
             discussion: """
                 Each round stops one of three nodes, every third time the leader, corrupts one of its files, chosen \

@@ -8,6 +8,7 @@ import Terminal
 extension DrillCommand {
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
+            commandName: "run",
             abstract: "Inject faults into a temporary cluster, and check its guarantees and its incidents.",
             discussion: """
                 Redis, PostgreSQL and S3 clients write to spaces of every strategy. Exits with 1 if a write was lost or \
