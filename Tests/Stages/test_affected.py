@@ -78,7 +78,10 @@ def edit(folder, *names):
 
 def test_a_changed_module_runs_its_own_tests_and_no_others(package):
     edit(package, "Sources/Cache/File.swift", "README.md")
-    assert goals(package) == ["lint SWIFT_FILES=Sources/Cache/File.swift", r"check-swift ONLY=^(CacheTests|TidyTests)\."]
+    assert goals(package) == [
+        "lint SWIFT_FILES=Sources/Cache/File.swift",
+        r"check-swift ONLY=^(CacheTests|TidyTests)\.",
+    ]
 
 
 def test_a_module_without_tests_runs_those_of_its_nearest_users(package):

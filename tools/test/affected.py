@@ -74,7 +74,9 @@ def changed_files(since: str, *, with_deleted: bool) -> list[str]:
 def package_targets() -> list[Target]:
     package = json.loads(subprocess.check_output(["swift", "package", "describe", "--type", "json"]))
     return [
-        Target(target["name"], target["path"], target["type"] == "test", frozenset(target.get("target_dependencies", [])))
+        Target(
+            target["name"], target["path"], target["type"] == "test", frozenset(target.get("target_dependencies", []))
+        )
         for target in package["targets"]
     ]
 
