@@ -346,7 +346,7 @@ if Context.environment["PLANT_EARLY_REPLY"] == "1" {
 
 // Optimizing a module takes about four times as long as compiling it. These modules do nothing for each byte or each
 // request, so no build optimizes them (decision 0030). The tests' own code also takes longer to optimize than to run.
-let unoptimized = ["AdminAPI", "KintsugiCommand", "LocalCluster"]
+let unoptimized = ["KintsugiCommand", "LocalCluster"]
 for target in package.targets where target.isTest || unoptimized.contains(target.name) {
     target.swiftSettings = settings + [.unsafeFlags(["-Onone"])]
 }
