@@ -105,6 +105,7 @@ extension CacheMachine {
         ("R('setbit', 'new', 4e8, 1)", "out of range"),
         ("R('srandmember', 'set', -2e7)", "more than 64 MiB"),
         ("for i = 1, 99 do R('rpush', 'new', long) end", "OOM"),
+        ("for i = 1, 40 do R('publish', 'news', long) end", "OOM"),
     ])
     func aLimitCannotBeCaught(code: String, words: String) {
         self.run(Self.transaction(["rpush jobs a b", "sadd set a"]))
@@ -164,6 +165,29 @@ extension CacheMachine {
         #expect(self.run(Self.script("return R('rpush', 'active', R('lpop', 'waiting'))")) == ":2\r\n")
         #expect(self.run(Self.script("R('lpop', 'active') return R('incr', 'done')")) == ":1\r\n")
         #expect(self.run(Self.transaction(["expire waiting 99", "flushall"])) == "*2\r\n:1\r\n+OK\r\n")
+    }
+
+    @Test func workersHaveRoomThatProducersCannotUseUp() {
+        self.push(megabytes: 20, to: "waiting")
+        self.run(Self.script("R('xadd', 's', '*', 'a', 1) R('xgroup', 'create', 's', 'g', 0)"))
+        let take = Self.script("R('rpush', 'active', R('lpop', 'waiting')) return R('sadd', 'locks', R('incr', 'n'))")
+        let read = Self.script("R('xreadgroup', 'group', 'g', 'c', 'streams', 's', '>') return R('set', 'lock', 1)")
+        self.cache.stateLimit = 16_000_000
+        self.expectRefusal(of: Self.script("R('del', 'none') R('rpush', 'waiting', 1)"), saying: Self.outOfMemory)
+        #expect([self.run(take), self.run(read)] == [":1\r\n", "+OK\r\n"])
+        self.cache.stateLimit = 13_000_000
+        self.expectRefusal(of: take, saying: Self.outOfMemory)
+    }
+
+    @Test func manyMessagesPassWhereThereIsRoom() {
+        self.leaveRoom(50_000_000)
+        #expect(self.cache.run(Self.script("for i = 1, 40 do R('publish', 'news', long) end")).notices.count == 40)
+    }
+
+    @Test func aTransactionMayChangeAllOfASmallCache() {
+        self.run(Self.script("for i = 1, 30 do R('set', i, long) end"))
+        self.leaveRoom(2_000_000)
+        #expect(self.run(Self.transaction((1...30).map { "rename \($0) new\($0)" })).hasPrefix("*30\r\n+OK"))
     }
 
     @Test func smallScriptsCannotFillACacheWithoutEnd() {

@@ -94,6 +94,7 @@ extension CacheMachine {
     }
 
     func publish(_ kind: ChannelKind, _ reply: inout ReplyBuffer) {
+        self.noteMessage(bytes: self.arguments[0].count + self.arguments[1].count)
         reply.integer(self.publish(kind, self.arguments[0], self.arguments[1]))
     }
 

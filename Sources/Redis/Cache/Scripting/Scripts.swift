@@ -30,8 +30,12 @@ final class ScriptRun {
     fileprivate(set) var hasWritten = false
     /// It has called a command that a full cache would refuse from a client.
     fileprivate var hasAdded = false
+    /// One of its calls has removed data, or has moved or claimed an element, as a worker does with its job.
+    fileprivate var hasTaken = false
     /// The cache's `countedBytes` when it began, with its own text.
     fileprivate let countedBefore: Int
+    /// The same after its last write.
+    private var countedLast: Int
     /// Where the whole command's reply begins.
     fileprivate let start: Int
     /// That its next command is on.
@@ -62,6 +66,7 @@ final class ScriptRun {
         self.slot = machine.declaredSlot
         self.start = machine.long.start
         self.countedBefore = machine.countedBytes
+        self.countedLast = machine.countedBytes
         self.database = machine.database
         kintsugi_script_follow(pointer, Self.rules(of: machine, kind))
     }
@@ -77,6 +82,17 @@ final class ScriptRun {
     }
 
     deinit { kintsugi_script_free(self.pointer) }
+
+    /// - Parameter countedBytes: the cache's, after the call.
+    fileprivate func noteWrite(by spec: CommandSpec, countedBytes: Int) {
+        self.hasWritten = true
+        if spec.mayGrow { self.hasAdded = true }
+        switch spec.id {
+        case .lmove, .rpoplpush, .smove, .xreadgroup, .xclaim, .xautoclaim: self.hasTaken = true
+        default: if countedBytes < self.countedLast { self.hasTaken = true }
+        }
+        self.countedLast = countedBytes
+    }
 
     var output: UnsafeRawBufferPointer {
         var size = 0
@@ -214,7 +230,7 @@ extension CacheMachine {
         let output = run.output
         if self.attempt.isUnderWay {
             self.checkReply(bytes: output.count)
-            if run.hasAdded { self.checkScriptGrowth(since: run.countedBefore) }
+            if run.hasAdded { self.checkScriptGrowth(since: run.countedBefore, hasTaken: run.hasTaken) }
             if let refusal = self.attempt.refusal { return self.refuse(refusal, &reply) }
         } else if output.count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES {
             reply.error("ERR done; its reply is left out")
@@ -357,8 +373,7 @@ extension CacheMachine {
                 return false
             }
             if spec.kind == .write {
-                run.hasWritten = true
-                if spec.mayGrow { run.hasAdded = true }
+                run.noteWrite(by: spec, countedBytes: self.countedBytes)
                 self.noteWrite()
             }
         }

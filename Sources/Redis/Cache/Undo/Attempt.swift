@@ -15,12 +15,17 @@ struct Attempt {
         case command
     }
 
+    /// What a waiting message takes beside its channel and its text.
+    fileprivate static let bytesPerMessage = 128
+
     /// Nil while none is under way, as in entries before version 10.
     fileprivate(set) var kind: Kind?
     /// The first limit that it has met. Nothing more of it runs, and it is undone.
     fileprivate(set) var refusal: CommandError?
     /// It has run a command that may write.
     fileprivate(set) var hasWritten = false
+    /// Of the messages that it has published.
+    fileprivate(set) var messageBytes = 0
     /// Where its reply begins.
     fileprivate(set) var replyStart = 0
 
@@ -89,6 +94,13 @@ extension CacheMachine {
         guard self.attempt.isUnderWay else { return }
         self.attempt.hasWritten = true
         self.checkGrowth()
+    }
+
+    /// Counts a message alike on every replica, whether or not that has subscribers.
+    func noteMessage(bytes: Int) {
+        guard self.attempt.isUnderWay else { return }
+        self.attempt.messageBytes += bytes + Attempt.bytesPerMessage
+        self.checkMessages()
     }
 
     /// Commits or undoes it, once its command is done. False where that has paused: it is to be called again.

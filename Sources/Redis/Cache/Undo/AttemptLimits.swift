@@ -6,7 +6,9 @@ package struct AttemptLimits {
     /// So much may be added beyond the entry's limit, because a script that has taken a job must be able to store it elsewhere.
     package var toleratedBytes = 1 << 20
     /// So much may be kept for undoing beyond the entry's limit, or half of that limit if this is more.
-    package var keptBytes = 16 << 20
+    package var keptBytes = 128 << 20
+    /// So much may be published even if the cache has no room, because a full cache still carries messages.
+    package var messageBytes = 32 << 20
 }
 
 extension CommandError {
@@ -55,12 +57,22 @@ extension CacheMachine {
         if addsTooMuch || keepsTooMuch { self.exceed(.outOfMemory) }
     }
 
-    /// At the end of a script that has added data. Scripts that each add a little may go on to an eighth beyond the limit:
+    /// Messages stay in memory until their attempt ends, so they need room as data does.
+    func checkMessages() {
+        let bytes = self.attempt.messageBytes
+        if bytes > self.limits.messageBytes, self.excess + bytes > 0 { self.exceed(.outOfMemory) }
+    }
+
+    /// At the end of a script that has added data. Scripts that each add a little may go on to an eighth beyond the limit, and
+    /// those that have taken something to a half. The rest is kept for them, or this could happen:
     ///
-    /// 1. A queue fills its share of the node. Another space grows, which lowers that share by up to a ninth.
+    /// 1. Producers' scripts fill a queue as far as they may, or its limit is lowered.
     /// 2. A worker's script takes a job, and adds a lock. If that were refused, the queue could never shrink.
-    func checkScriptGrowth(since countedBefore: Int) {
-        guard self.excess > self.contentLimit / 8, self.countedBytes > countedBefore else { return }
+    ///
+    /// There is an end for them too, because a script can add more work than it takes, and so would exhaust every node.
+    func checkScriptGrowth(since countedBefore: Int, hasTaken: Bool) {
+        let allowance = self.contentLimit / (hasTaken ? 2 : 8)
+        guard self.excess > allowance, self.countedBytes > countedBefore else { return }
         if self.excess > self.toleratedExcess { self.exceed(.outOfMemory) }
     }
 
