@@ -34,6 +34,11 @@ private final class Lines {
         return call.reply
     }
 
+    func restart(node: UInt32) {
+        var call = Call(index: self.index + 1, time: WallTime(nanoseconds: self.milliseconds * 1_000_000))
+        self.cache.began(2, of: NodeID(node), after: 1, &call)
+    }
+
     func write(_ text: String) { self.apply(Self.command(text)) }
 
     func claim(of worker: UInt64, milliseconds: UInt32, demand: UInt32 = 1) -> WaitingClaim {
@@ -79,6 +84,14 @@ private final class Lines {
         #expect(self.lines.ask(300, pop).contains("x"))
         self.lines.write(push)
         #expect(self.lines.ask(101, pop) == "held" && self.lines.called == [100])
+    }
+
+    @Test func theClientsOfAnEarlierRunHoldNobodyUp() {
+        for worker in [100, 101, 200, 300] as [UInt64] { self.lines.ask(worker) }
+        self.lines.restart(node: 1)
+        self.lines.write("RPUSH jobs x")
+        #expect(self.lines.ask(300) == "held" && self.lines.called == [200])
+        #expect(self.lines.ask(200) == "jobs x")
     }
 
     @Test func aBacklogHoldsNobodyUp() {

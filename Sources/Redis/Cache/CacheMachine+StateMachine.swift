@@ -93,6 +93,9 @@ extension CacheMachine: StateMachine, DigestedState {
 
     package func began(_ run: Run, of node: NodeID, after endedRun: Run, _ call: inout Call) {
         self.forgetListeners(of: node.rawValue, before: run)
+        // Lines end by the state's time, which a read may have moved on one replica alone.
+        if call.time != self.time { self.time = call.time }
+        self.forgetWaiters(of: node.rawValue, before: run)
         self.giveNotices(to: &call)
     }
 

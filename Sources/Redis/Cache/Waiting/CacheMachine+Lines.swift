@@ -3,7 +3,7 @@ import Replication
 /// Blocking commands take turns (docs/decisions/0078-waiting-lines.md).
 ///
 /// Each `WaitingLine` is a record beside the subscriptions, and nothing is derived from it. Only a blocking command with a
-/// claim and the command `stand` look at a line or change it. Neither can be part of a transaction or a script, and neither
+/// claim, the command `stand` and a node's new run change a line. None can be part of a transaction or a script, and none
 /// is charged for the line, so a full cache still hands out its jobs.
 extension CacheMachine {
     /// The first byte of a line's key. It is no `ChannelKind`.
@@ -61,6 +61,21 @@ extension CacheMachine {
             self.note(claim, in: LineName(key: DatabaseKey(database: self.database, key: Array(key)), source: source))
         }
         reply.ok()
+    }
+
+    /// A later run of the node has begun. Each earlier run that stayed in a line would hold up one of its jobs.
+    func forgetWaiters(of node: UInt32, before run: UInt64) {
+        guard self.databases.keys[Databases.subscriptions] > 0 else { return }
+        let keys = self.inSubscriptions {
+            (self.firstShard..<self.firstShard + self.shardCount).flatMap { shard in
+                self.shards[shard].sortedRecords().filter { $0.key.first == Self.lineMark }.map { Array($0.key) }
+            }
+        }
+        for key in keys {
+            self.withLine(at: key) { line in
+                line.removeClients { $0.node == node && $0.run < run }
+            }
+        }
     }
 
     private func pop(_ command: UnsafeRawBufferPointer, reply: inout ReplyBuffer) {
@@ -140,9 +155,13 @@ extension CacheMachine {
 
     // MARK: Records
 
-    /// A line without clients has no record.
     private func withLine(_ name: LineName, _ body: (inout WaitingLine) -> Void) {
-        ([Self.lineMark] + name.encoded).withUnsafeBytes { key in
+        self.withLine(at: [Self.lineMark] + name.encoded, body)
+    }
+
+    /// A line without clients has no record.
+    private func withLine(at recordKey: [UInt8], _ body: (inout WaitingLine) -> Void) {
+        recordKey.withUnsafeBytes { key in
             self.inSubscriptions {
                 let record = self.lookup(key, touches: false)
                 let old = record.flatMap { $0.form == .hash ? self.aggregate($0) : nil }

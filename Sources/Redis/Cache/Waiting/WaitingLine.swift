@@ -75,6 +75,15 @@ package struct WaitingLine {
         return true
     }
 
+    mutating func removeClients(ofRuns isGone: (Listener) -> Bool) {
+        var tickets: [WaitingTicket] = []
+        self.walk(first: self.count) { waiter in
+            if isGone(waiter.ticket.listener) { tickets.append(waiter.ticket) }
+            return true
+        }
+        for ticket in tickets { self.remove(ticket) }
+    }
+
     // MARK: Turns
 
     private static func hasTurn(demand: UInt32, behind reserved: Int, supply: Int) -> Bool {
@@ -121,12 +130,7 @@ package struct WaitingLine {
         var passedOver: [Listener] = []
         while let silent = self.turns(supply: supply).first(where: self.isOverdue)?.ticket.listener {
             guard !passedOver.contains(silent) else { break }
-            var tickets: [WaitingTicket] = []
-            self.walk(first: self.count) { waiter in
-                if waiter.ticket.listener == silent { tickets.append(waiter.ticket) }
-                return true
-            }
-            for ticket in tickets { self.remove(ticket) }
+            self.removeClients { $0 == silent }
             passedOver.append(silent)
         }
         return passedOver
