@@ -263,3 +263,26 @@ def test_a_user_with_rights_in_one_cache_starts_there(second):
     for lines in [["SELECT 17", login], [f"AUTH both {both['password']}"]]:
         with pytest.raises(redis.exceptions.NoPermissionError):
             replies(*lines, "GET k")
+
+
+def test_a_grant_that_moves_database_0_warns_and_closes_its_connections(second, tmp_path):
+    second.ask("space", "create", "shop")
+    user = second.ask("user", "add", "shop", "--space", "shop", "--can", "write")
+    login = {"host": HOST, "port": int(second.port("redis")), "username": "shop", "password": user["password"]}
+    login["socket_timeout"] = TIMEOUT
+    plain, numbered = redis.Connection(**login, protocol=2), redis.Connection(**login, protocol=2, db=16)
+
+    def ping(connection):
+        connection.send_command("PING")
+        return connection.read_response()
+
+    def grant(space):
+        words = [BINARY, "user", "grant", "shop", "--space", space, "--can", "write", "--dir", tmp_path]
+        return subprocess.run(words, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=True)
+
+    assert ping(plain) == ping(numbered) == b"PONG"
+    assert "database 0" not in grant("shop").stderr
+    assert "database 0 was the cache 'shop'" in grant("default").stderr
+    with pytest.raises(redis.ConnectionError):
+        plain.read_response()
+    assert ping(numbered) == b"PONG"

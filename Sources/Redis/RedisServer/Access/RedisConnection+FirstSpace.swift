@@ -32,6 +32,19 @@ extension RedisConnection {
         return true
     }
 
+    /// Whether the connection is in database 0, and new connections with these rights would use another cache as that.
+    /// It then has to end:
+    ///
+    /// 1. An application without a database number holds a lock in its only cache.
+    /// 2. Its user gets a right in `default`, so new connections start there, and one of them takes the same lock.
+    func hasLostFirstSpace(with account: Account) -> Bool {
+        guard self.port == .plain, !self.state.hasChosenSpace else { return false }
+        guard let first = self.space(of: self.numberOfFirstSpace(of: account)), first != self.space else {
+            return false
+        }
+        return account.has(.read, in: self.server.name(of: first))
+    }
+
     /// The number that a client means by this one in SELECT. Pools select 0 when they take a connection back.
     func number(meantBy index: Int64) -> Int64 {
         index == 0 ? self.numberOfFirstSpace(of: self.state.user?.login.account) : index

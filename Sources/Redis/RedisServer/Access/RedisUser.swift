@@ -45,15 +45,17 @@ extension RedisServer {
     /// Empty for a space that is gone, so only a right in all spaces applies to it.
     func name(of space: GroupID) -> String { space == .default ? "default" : self.backend?.name(ofSpace: space) ?? "" }
 
-    /// Ends the connections of users who lost a right or their password, and gives the others their new rights.
+    /// Ends the connections of users who lost a right, their password or their database 0, and gives the others their new rights.
     func followAccounts() {
         for connection in self.connections.values {
             guard let login = connection.state.user?.login else { continue }
-            if let renewed = self.options.authenticator.renewed(login) {
-                if renewed != login { connection.state.user = self.user(renewed, in: connection.space) }
-            } else {
+            guard let renewed = self.options.authenticator.renewed(login) else {
                 connection.revoke()
+                continue
             }
+            guard renewed != login else { continue }
+            connection.state.user = self.user(renewed, in: connection.space)
+            if connection.hasLostFirstSpace(with: renewed.account) { connection.revoke() }
         }
     }
 }

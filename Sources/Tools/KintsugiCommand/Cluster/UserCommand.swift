@@ -102,8 +102,36 @@ struct UserCommand: ParsableCommand {
 
         func run() throws {
             let request = UserRequest.grant(name: self.name, spaces: self.rights.space, can: self.rights.can)
+            let formerCache = self.onlyCache()
             try self.target.show(.user(request), UserCommand.table)
             self.rights.warnOfMissingSpaces(in: self.target)
+            if let formerCache { self.warnIfDatabase0Left(formerCache) }
+        }
+
+        /// The caches that the user may read. Nil if the cluster does not tell.
+        private func readableCaches() -> [String]? {
+            guard let users = try? decoded(UserList.self, self.target.ask(.user(.list)).text).users,
+                let spaces = try? decoded(SpaceList.self, self.target.ask(.space(.list)).text).spaces,
+                let rights = users.first(where: { $0.user == self.name })?.rights
+            else { return nil }
+            func mayRead(_ space: String) -> Bool { ["read", "write", "admin"].contains(rights[space] ?? "") }
+            return spaces.filter { $0.kind == .cache && (mayRead($0.name) || mayRead("*")) }.map(\.name)
+        }
+
+        /// The cache other than `default` that database 0 stands for, for this user.
+        private func onlyCache() -> String? {
+            guard let caches = self.readableCaches(), caches.count == 1, caches != ["default"] else { return nil }
+            return caches[0]
+        }
+
+        private func warnIfDatabase0Left(_ cache: String) {
+            guard let caches = self.readableCaches(), caches.contains(cache), caches.count > 1 else { return }
+            note(
+                """
+                Warning: for \(self.name), Redis database 0 was the cache '\(cache)', and is now 'default'. Take this \
+                right back, or give its clients the URL that this prints: \
+                kintsugi connect \(cache.shellQuoted) --user \(self.name.shellQuoted)
+                """)
         }
     }
 
