@@ -160,7 +160,8 @@ private final class UndoFuzz {
             machine.time = WallTime(nanoseconds: .seconds(100_000))
             machine.expire()
             for record in machine.shards.flatMap({ $0.sortedRecords() }) {
-                try #require(record.firstExpiry ?? .max > 90_000_000, "seed \(self.seed)")
+                try #require(
+                    record.firstDeadline(Timescale(CorrectedClock())) ?? .max > 90_000_000, "seed \(self.seed)")
             }
         }
         try #require(Set(machines.map(\.contents.checkpoint)).count == 1, "seed \(self.seed)")
