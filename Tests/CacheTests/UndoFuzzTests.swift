@@ -80,6 +80,8 @@ private final class UndoFuzz {
         self.grammar = CommandGrammar(seed: seed, memberCount: 4)
         for cache in self.replicas { Self.serve(cache) }
         self.model.version = Feature.meteredScripts.version
+        // The model has no undo log, but its checkpoints are to have the others' format.
+        self.model.machine.takesCorrections = true
         self.runEverywhere(CommandCoding.encode(.setting, ["notify-keyspace-events", "AKEn"].map(bytes)))
     }
 

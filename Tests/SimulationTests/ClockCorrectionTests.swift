@@ -132,6 +132,16 @@ import Testing
         story.checkExpiry("corrected")
     }
 
+    @Test func aFewLateReadingsDoNotRestartTheMinute() {
+        var agreement = ClockAgreement()
+        func time(_ seconds: UInt64) -> WallTime { WallTime(nanoseconds: .seconds(1_700_000_000 + seconds)) }
+        for second in 1...61 as ClosedRange<UInt64> {
+            let (now, lateness) = (Instant(nanoseconds: .seconds(second)), second % 20 == 0 ? 2 : 0 as UInt64)
+            agreement.note(time(second - lateness), now: now, by: ClockRules())
+            #expect(agreement.vouches(for: time(second), now: now, by: ClockRules()) == (second == 61))
+        }
+    }
+
     @Test func clocksThatDifferCorrectNothing() {
         let story = Story()
         story.restartAll(offset: 2 * Self.hour)

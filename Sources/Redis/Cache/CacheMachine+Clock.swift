@@ -22,10 +22,8 @@ extension CacheMachine: ClockedState {
         return self.clock.correction.entryTime(at: date)
     }
 
-    /// How an expiry is stored that a command gave as a date. Entries before version 10 do not mark it as one.
-    func expiry(atDate date: UInt64) -> UInt64 {
-        self.isBeforeVersion10 ? self.timescale.steadyTime(ofDate: date) : date | Timescale.dateFlag
-    }
+    /// How an expiry is stored that a command gave as a date. Before version 10, dates and steady times are the same.
+    func expiry(atDate date: UInt64) -> UInt64 { self.takesCorrections ? date | Timescale.dateFlag : date }
 
     func deadline(of expiry: UInt64) -> UInt64 { self.timescale.deadline(of: expiry) }
 

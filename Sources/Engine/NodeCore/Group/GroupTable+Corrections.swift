@@ -62,6 +62,14 @@ extension GroupTable {
         return target
     }
 
+    /// A cache whose log has no time yet needs no entry to undo a jump. Each node sets its own clock anew.
+    func forgetJump(ofUnused group: Group) {
+        guard group.clocked != nil, group.replica.log.lastTime.nanoseconds == 0, let agreed = self.agreedTime,
+            self.clockAgreement.vouches(for: agreed, now: self.now, by: self.configuration.clockRules)
+        else { return }
+        group.clock = StateClock()
+    }
+
     /// Whether the log has a later time than this node's clock, in entries that are not applied yet. One may be a correction:
     ///
     /// 1. All nodes start after an hour's rest. The new leader has yet to apply the correction, so the log seems to be ahead.

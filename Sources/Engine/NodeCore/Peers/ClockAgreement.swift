@@ -1,28 +1,50 @@
 import Replication
 
 /// Since when a majority's clocks have agreed with each other, and have made no step.
+///
+/// A few readings that do not fit end nothing, or a busy cluster might never count a whole minute:
+///
+/// 1. This process stands still for two seconds, and its peers' heartbeats wait for it.
+/// 2. It takes the first of them for new, so their clocks seem to be two seconds behind.
 struct ClockAgreement {
-    private var since: (at: Instant, time: WallTime)?
+    private static let grace = Nanoseconds.seconds(5)
+
+    /// A reading, from which the later ones should follow.
+    private struct Start {
+        let at: Instant
+        let time: WallTime
+
+        func leads(to time: WallTime, now: Instant, by rules: ClockRules) -> Bool {
+            let expected = WallTime(nanoseconds: self.time.nanoseconds &+ (now - self.at))
+            return expected.distance(to: time) <= rules.leap
+        }
+    }
+
+    private var start: Start?
+    /// When a reading has last fitted `start`.
+    private var confirmedAt = Instant(nanoseconds: 0)
+    /// Of the readings since then. It replaces `start` if they go on.
+    private var rival: Start?
 
     /// - Parameter time: on which they agree now; nil if they do not.
     mutating func note(_ time: WallTime?, now: Instant, by rules: ClockRules) {
-        guard let time else {
-            self.since = nil
+        if let time, self.start?.leads(to: time, now: now, by: rules) == true {
+            self.confirmedAt = now
+            self.rival = nil
             return
         }
-        if !self.continues(with: time, now: now, by: rules) { self.since = (now, time) }
+        if let time {
+            if self.rival?.leads(to: time, now: now, by: rules) != true { self.rival = Start(at: now, time: time) }
+        } else {
+            self.rival = nil
+        }
+        if self.start == nil || now - self.confirmedAt > Self.grace { self.start = self.rival }
     }
 
     /// Whether they show `time` now, and have led up to it for long enough.
     func vouches(for time: WallTime, now: Instant, by rules: ClockRules) -> Bool {
-        guard let since, now - since.at >= rules.patience else { return false }
-        return self.continues(with: time, now: now, by: rules)
-    }
-
-    private func continues(with time: WallTime, now: Instant, by rules: ClockRules) -> Bool {
-        guard let since else { return false }
-        let expected = WallTime(nanoseconds: since.time.nanoseconds &+ (now - since.at))
-        return expected.distance(to: time) <= rules.leap
+        guard let start, now - start.at >= rules.patience else { return false }
+        return start.leads(to: time, now: now, by: rules)
     }
 }
 

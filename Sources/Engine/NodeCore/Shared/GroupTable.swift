@@ -354,6 +354,7 @@ package final class GroupTable {
     /// Keys that are over are freed by the next entry: where nobody writes the leader adds one, once there is something to
     /// free.
     func considerTime(of group: Group) {
+        self.forgetJump(ofUnused: group)
         if self.isTimeDue(for: group) || self.correctionDue(in: group) != nil { group.wantsTime = true }
     }
 

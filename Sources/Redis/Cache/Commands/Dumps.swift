@@ -134,7 +134,7 @@ extension CacheMachine {
         for field in fields {
             field.name.withUnsafeBytes { name in
                 field.value.withUnsafeBytes { _ = self.put(name, $0, into: &hash) }
-                self.setExpiry(of: name, to: field.expiry.map(self.fieldExpiry), in: &hash)
+                self.setExpiry(of: name, to: field.expiry.map(self.expiry(atDate:)), in: &hash)
             }
         }
         return hash

@@ -110,12 +110,6 @@ extension CacheMachine {
         return position + 2
     }
 
-    /// How a field's expiry is stored that was given as a date.
-    func fieldExpiry(atDate date: UInt64) -> UInt64 {
-        let expiry = self.expiry(atDate: date)
-        return Timescale.isDate(expiry) ? expiry : min(expiry, FieldExpiries.latest)
-    }
-
     /// The expiry as it is stored.
     private func time(at position: Int, _ form: TimeForm, name: StaticString) throws(CommandError) -> UInt64 {
         let given = try self.number(at: position)
@@ -123,7 +117,7 @@ extension CacheMachine {
         guard given >= 0, given <= FieldExpiries.latest else { throw invalid }
         let time = UInt64(given) * form.unit + (form.isAbsolute ? 0 : self.nowMilliseconds)
         guard time <= FieldExpiries.latest else { throw invalid }
-        return form.isAbsolute ? self.fieldExpiry(atDate: time) : time
+        return form.isAbsolute ? self.expiry(atDate: time) : time
     }
 
     private func fieldOptions(isOfSet: Bool) throws(CommandError) -> FieldOptions {

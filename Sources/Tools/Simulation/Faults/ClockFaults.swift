@@ -1,3 +1,4 @@
+import NodeCore
 import Replication
 
 /// Wall clocks that jump, and clocks that drift.
@@ -5,9 +6,10 @@ final class ClockFaults: WorldPart {
     /// From the moment at which all machines lose power to that at which their clocks are set right.
     private(set) var wrongBoot: Range<Nanoseconds>?
 
-    /// Hardware clocks in local time do that. It waits for the first seconds to pass, in which the cache is first written.
+    /// Hardware clocks in local time do that. It waits until the cache has the version that logs its jumps.
     func injectWrongBoot(_ draw: inout Random) {
-        guard self.wrongBoot == nil, self.now > .seconds(2) else { return }
+        let caches = self.nodes.compactMap { $0.core?.appliedState(of: .default) as? any ClockedState }
+        guard self.wrongBoot == nil, caches.contains(where: \.takesCorrections) else { return }
         let distance = .seconds(3600) + draw.below(.seconds(3600))
         let length = .seconds(5) + draw.below(.seconds(5))
         self.wrongBoot = self.now..<self.now + length
