@@ -30,6 +30,11 @@ endif
 DEBUG_FLAGS ?= -debug-info-format none -Xswiftc -index-ignore-system-modules
 DEBUG_BUILD ?= swift build $(DEBUG_FLAGS)
 
+# A first build is quickest if it compiles each module as a whole, which SwiftPM does only in its release configuration.
+QUICK := .build/quick/release
+QUICK_BUILD := swift build -c release --scratch-path $(QUICK:/release=) -debug-info-format none \
+	-Xswiftc -Onone -Xswiftc -no-emit-module-separately-wmo
+
 # BINARY names a program to run instead of building one. Otherwise a target takes the debug build or the optimized one.
 DEBUG_PROGRAM := $(or $(BINARY),.build/debug/kintsugi)
 FAST_PROGRAM := $(or $(BINARY),$(BUILD)/kintsugi)
@@ -50,7 +55,7 @@ STAGES := $(PYTHON) tools/test/stages.py
 SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
-.PHONY: test-setup check-swift check-python check-quick-python
+.PHONY: quick-build test-setup check-swift check-python check-quick-python
 .PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
 .PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
 
@@ -60,6 +65,7 @@ help:
 	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
 	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours (MINUTES), and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
+	@echo "make quick-build  build the demo's and the tutorial's binary without optimization, $(QUICK)/kintsugi"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
 	@echo "make setup        install what the README and the tutorial need: the build's libraries, and four clients"
@@ -148,8 +154,8 @@ test-setup:
 ifeq ($(BINARY)$(wildcard $(BUILD)/kintsugi),)
 demo:
 	@echo "building without optimisation (some minutes); after 'make build' the demo shows the program at its real speed"
-	@$(SUBMAKE) --silent debug-build
-	@$(DEBUG_PROGRAM) demo $(if $(STAY),--stay)
+	@$(SUBMAKE) --silent quick-build
+	@$(QUICK)/kintsugi demo $(if $(STAY),--stay)
 else
 demo: $(NEEDS_FAST)
 	@'$(FAST_PROGRAM)' demo $(if $(STAY),--stay)
@@ -169,6 +175,10 @@ clients: $(NEEDS_FAST)
 	@.build/clients/bin/pip install --quiet --disable-pip-version-check --requirement tools/clients/requirements.txt
 	PYTHONPATH=Benchmarks .build/clients/bin/python -B tools/clients/run.py --kintsugi '$(FAST_PROGRAM)' \
 		--fault $(or $(FAULT),dead) --rounds $(or $(ROUNDS),10) $(if $(ONLY),--only $(ONLY))
+
+quick-build:
+	@tools/setup.sh build
+	$(QUICK_BUILD) --product kintsugi
 
 debug-build:
 	@tools/setup.sh build

@@ -346,7 +346,8 @@ if Context.environment["PLANT_EARLY_REPLY"] == "1" {
 
 // Optimizing a module takes about four times as long as compiling it. These modules do nothing for each byte or each
 // request, so no build optimizes them (decision 0030). The tests' own code also takes longer to optimize than to run.
+// Without the second flag, the compiler would read each such module twice, once for its interface alone.
 let unoptimized = ["KintsugiCommand", "LocalCluster"]
 for target in package.targets where target.isTest || unoptimized.contains(target.name) {
-    target.swiftSettings = settings + [.unsafeFlags(["-Onone"])]
+    target.swiftSettings = settings + [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"])]
 }
