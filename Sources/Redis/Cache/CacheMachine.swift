@@ -26,18 +26,10 @@ package final class CacheMachine {
     /// What the command under way is on, and where its shards begin.
     var database = 0
     var firstShard = 0
-    /// The state's time: that of the last applied entry. With `clock`, it alone decides expiry.
+    /// The state's time: that of the last applied entry. It alone decides expiry.
     package var time = WallTime(nanoseconds: 0) {
-        didSet {
-            invariant(self.time >= oldValue, "time goes back from \(oldValue) to \(self.time)")
-            self.nowMilliseconds = self.steadyTime(at: self.time)
-        }
+        didSet { invariant(self.time >= oldValue, "time goes back from \(oldValue) to \(self.time)") }
     }
-    @exclusivity(unchecked) package internal(set) var clock = CorrectedClock()
-    /// An entry of version 10 has been applied, so the state includes `clock`.
-    @exclusivity(unchecked) package internal(set) var takesCorrections = false
-    /// `time` as a steady time (`Timescale`), which a correction does not change.
-    @exclusivity(unchecked) private(set) var nowMilliseconds: UInt64 = 0
     package private(set) var appliedIndex: LogIndex = 0
     package private(set) var countWithExpiry = 0
     /// Bytes of all records, expired ones included until they are swept: the same on every replica.
@@ -346,6 +338,8 @@ package final class CacheMachine {
 
     // MARK: Keyspace
 
+    var nowMilliseconds: UInt64 { self.time.milliseconds }
+
     func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
         var hasher = SipHasher128(key: self.keySeed)
         hasher.combine(key)
@@ -394,18 +388,15 @@ package final class CacheMachine {
     }
 
     func isAlive(_ record: Record) -> Bool {
-        guard let deadline = record.lastDeadline(self.timescale) else { return true }
-        return !self.isOver(deadline)
+        guard let expiry = record.lastExpiry else { return true }
+        return !self.isOver(expiry)
     }
 
     /// By the state's time. A read of what is over only by the clock has to wait for that.
-    ///
-    /// - Parameter expiry: as it is stored, or as a steady time.
     @inline(__always)
     func isOver(_ expiry: UInt64) -> Bool {
-        let deadline = self.deadline(of: expiry)
-        if self.nowMilliseconds > deadline { return true }
-        if self.isReading, self.readMilliseconds > deadline { self.needsTime = true }
+        if self.nowMilliseconds > expiry { return true }
+        if self.isReading, self.readClock.milliseconds > expiry { self.needsTime = true }
         return false
     }
 
@@ -632,11 +623,8 @@ package final class CacheMachine {
         }
     }
 
-    /// - Parameter clock: nil for a checkpoint from before version 10.
-    func restore(appliedIndex: LogIndex, time: WallTime, clock: CorrectedClock?) {
+    func restore(appliedIndex: LogIndex, time: WallTime) {
         self.begin(appliedIndex)
-        self.clock = clock ?? CorrectedClock()
         self.time = time
-        self.takesCorrections = clock != nil
     }
 }
