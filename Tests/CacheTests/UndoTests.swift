@@ -170,10 +170,12 @@ extension CacheMachine {
     @Test func workersHaveRoomThatProducersCannotUseUp() {
         self.push(megabytes: 20, to: "waiting")
         self.run(Self.script("R('xadd', 's', '*', 'a', 1) R('xgroup', 'create', 's', 'g', 0)"))
+        self.run(Self.command("zadd window 0 old"))
         let take = Self.script("R('rpush', 'active', R('lpop', 'waiting')) return R('sadd', 'locks', R('incr', 'n'))")
         let read = Self.script("R('xreadgroup', 'group', 'g', 'c', 'streams', 's', '>') return R('set', 'lock', 1)")
         self.cache.stateLimit = 16_000_000
-        self.expectRefusal(of: Self.script("R('del', 'none') R('rpush', 'waiting', 1)"), saying: Self.outOfMemory)
+        let produce = "R('zremrangebyscore', 'window', 0, 1) R('rpush', 'waiting', long:sub(1, 999))"
+        self.expectRefusal(of: Self.script(produce), saying: Self.outOfMemory)
         #expect([self.run(take), self.run(read)] == [":1\r\n", "+OK\r\n"])
         self.cache.stateLimit = 13_000_000
         self.expectRefusal(of: take, saying: Self.outOfMemory)

@@ -30,7 +30,7 @@ final class ScriptRun {
     fileprivate(set) var hasWritten = false
     /// It has called a command that a full cache would refuse from a client.
     fileprivate var hasAdded = false
-    /// One of its calls has removed data, or has moved or claimed an element, as a worker does with its job.
+    /// One of its calls has taken, moved or claimed an element, as a worker does with its job.
     fileprivate var hasTaken = false
     /// The cache's `countedBytes` when it began, with its own text.
     fileprivate let countedBefore: Int
@@ -89,7 +89,10 @@ final class ScriptRun {
         if spec.mayGrow { self.hasAdded = true }
         switch spec.id {
         case .lmove, .rpoplpush, .smove, .xreadgroup, .xclaim, .xautoclaim: self.hasTaken = true
-        default: if countedBytes < self.countedLast { self.hasTaken = true }
+        case .lpop, .rpop, .lmpop, .lrem, .spop, .srem, .zpopmin, .zpopmax, .zmpop, .zrem, .xack:
+            if countedBytes < self.countedLast { self.hasTaken = true }
+        // Trimming takes no job. Producers do that too, as in a sliding window.
+        default: break
         }
         self.countedLast = countedBytes
     }
