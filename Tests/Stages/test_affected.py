@@ -30,6 +30,8 @@ FILES = [
     "Sources/Cache/Other.swift",
     "Tests/Backups/conftest.py",
     "Tests/Backups/test_restore.py",
+    "Tests/Transcripts/types.sql",
+    "tools/setup.sh",
     "README.md",
 ]
 
@@ -44,6 +46,7 @@ def repository(tmp_path_factory):
     for name in FILES:
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).touch()
+    (folder / "Tests/CacheTests/File.swift").write_text("// Reads Transcripts/types.sql.\n")
     (folder / "Package.swift").write_text(MANIFEST)
     (folder / ".gitignore").write_text(".build/\n")
     git(folder, "init", "--quiet")
@@ -108,6 +111,16 @@ def test_python_tests_run_by_file_or_by_folder(package):
     assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Backups/test_restore.py"]
     edit(package, "Tests/Backups/conftest.py")
     assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Backups"]
+
+
+def test_changed_data_runs_the_tests_that_read_it(package):
+    edit(package, "Tests/Transcripts/types.sql")
+    assert goals(package)[1:] == [r"check-swift ONLY=^(CacheTests|TidyTests)\."]
+
+
+def test_a_changed_tool_is_named(package):
+    edit(package, "tools/setup.sh")
+    assert "No module owns tools/setup.sh" in check(package).stdout
 
 
 def test_a_failure_is_not_hidden(package):

@@ -5,13 +5,14 @@ import json
 import subprocess
 import sys
 from dataclasses import dataclass
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
 # These tests read the source of every module, and so any change of Swift code can break them.
 SOURCE_TESTS = "TidyTests"
 # These tests take hours in a debug build.
 SIMULATOR_TESTS = "SimulationTests"
 MANIFEST = "Package.swift"
+TOOL_FOLDERS = ("Benchmarks/", "Examples/apps/", "packaging/", "tools/")
 
 
 @dataclass(frozen=True)
@@ -71,6 +72,19 @@ def changed_files(since: str, *, with_deleted: bool) -> list[str]:
     return tracked + git_files("ls-files", "-z", "--others", "--exclude-standard")
 
 
+def readers_of_data(changed: list[str], targets: list[Target]) -> list[str]:
+    """Returns the Swift tests that name a folder of `Tests` in which data has changed, such as the transcripts."""
+    sources = {target.folder for target in targets}
+    data = [file for file in map(PurePosixPath, changed) if file.is_relative_to("Tests") and file.suffix != ".py"]
+    folders = {file.parts[1] for file in data if "/".join(file.parts[:2]) not in sources}
+    readers = []
+    for file in git_files("ls-files", "-z", "Tests/*.swift") if folders else []:
+        text = Path(file).read_text() if Path(file).exists() else ""
+        if any(folder in text for folder in folders):
+            readers.append(file)
+    return readers
+
+
 def package_targets() -> list[Target]:
     package = json.loads(subprocess.check_output(["swift", "package", "describe", "--type", "json"]))
     return [
@@ -87,7 +101,8 @@ def goals(since: str) -> list[list[str]]:
     present = changed_files(since, with_deleted=False)
     swift_files = [file for file in present if file.endswith(".swift")]
     runs = [["lint", "SWIFT_FILES=" + " ".join(swift_files)]]
-    names = swift_tests(changed, package_targets())
+    targets = package_targets()
+    names = swift_tests(changed + readers_of_data(changed, targets), targets)
     if SIMULATOR_TESTS in names:
         names.remove(SIMULATOR_TESTS)
         print("The simulator's tests need the optimized build. Run them with `make simulation`.")
@@ -95,6 +110,8 @@ def goals(since: str) -> list[list[str]]:
         runs.append(["check-swift", f"ONLY=^({'|'.join(names)})\\."])
     if paths := python_tests(present):
         runs.append(["check-quick-python", "PATHS=" + " ".join(paths)])
+    if tools := [file for file in changed if file.startswith(TOOL_FOLDERS)]:
+        print(f"No module owns {', '.join(tools)}. Select the tests of that with ONLY=, or run `make test`.")
     print(f"Changed since {since}: {len(changed)} files. Tests: {', '.join(names + paths) or 'none'}.", flush=True)
     return runs
 
