@@ -50,9 +50,14 @@ def test_a_node_that_runs_out_of_memory_bans_a_read_only_for_itself(cluster):
     cluster.until("the ban", lambda: "crashed nodes are refused" in cluster.log(3))
     assert [error_of_read(node) for node in (1, 2)] == [None, None]
 
-    error = error_of_read(3)
-    incident = re.search(r"node 3 has run out of memory.*see incident (\d+)", error)[1]
-    cluster.until("the advice", lambda: f"kintsugi unban {incident}" in cluster.say("status"))
+    def advised_incident():
+        """The two crashes may become one incident, until they are over. The error has to follow that."""
+        if any(incident["state"] != "closed" for incident in cluster.incidents("crashed")):
+            return None
+        number = re.search(r"node 3 has run out of memory.*see incident (\d+)", error_of_read(3))[1]
+        return number if f"kintsugi unban {number}" in cluster.say("status") else None
+
+    incident = cluster.until("the advice", advised_incident)
     [ban] = golden.expect("unban", cluster.ask("unban", incident))["lifted"]
     assert ban["node"] == 3
     cluster.until("the read", lambda: error_of_read(3) is None)

@@ -33,6 +33,9 @@ package final class Containment: CorePart {
         didSet { if self.bans != oldValue { self.effects.events.append(.bansChanged(self.bans)) } }
     }
 
+    /// The catalog's applied index when `bans` were last made from it.
+    private var bansRenewedAt: LogIndex = 0
+
     private var ledger: CrashLedger { self.catalog.crashes }
     private var knowsLackOfMemory: Bool { self.table.hasAgreed(on: .memoryCrashes) }
     private var me: NodeID { self.configuration.me.node }
@@ -93,7 +96,14 @@ package final class Containment: CorePart {
 
     func followCatalog() {
         self.bans = self.catalog.bans(on: self.me, at: self.wall)
+        self.bansRenewedAt = self.table.system.appliedIndex
         for group in self.table.groups { self.inform(group) }
+    }
+
+    /// A ban names its crash's incident, and a later fact in the ledger can join that incident to an earlier one.
+    private var areBansOutdated: Bool {
+        guard !self.bans.isEmpty else { return false }
+        return self.bansRenewedAt != self.table.system.appliedIndex || self.bans.contains { $0.until <= self.wall }
     }
 
     private func inform(_ group: Group) {
@@ -286,7 +296,7 @@ package final class Containment: CorePart {
             self.confirmer.askWhetherCatalogIsCurrent()
         }
         self.considerFinishingReplay()
-        if self.bans.contains(where: { $0.until <= self.wall }) { self.followCatalog() }
+        if self.areBansOutdated { self.followCatalog() }
         guard self.hasHalted || self.history.hasUnreported || !self.skipped.isEmpty || !self.ledger.cases.isEmpty
         else { return }
         self.report()
