@@ -80,6 +80,8 @@ private final class UndoFuzz {
         self.grammar = CommandGrammar(seed: seed, memberCount: 4)
         for cache in self.replicas { Self.serve(cache) }
         self.model.version = Feature.meteredScripts.version
+        // The model has no undo log, but its checkpoints are to have the others' format.
+        self.model.machine.takesCorrections = true
         self.runEverywhere(CommandCoding.encode(.setting, ["notify-keyspace-events", "AKEn"].map(bytes)))
     }
 
@@ -160,7 +162,8 @@ private final class UndoFuzz {
             machine.time = WallTime(nanoseconds: .seconds(100_000))
             machine.expire()
             for record in machine.shards.flatMap({ $0.sortedRecords() }) {
-                try #require(record.firstExpiry ?? .max > 90_000_000, "seed \(self.seed)")
+                try #require(
+                    record.firstDeadline(Timescale(CorrectedClock())) ?? .max > 90_000_000, "seed \(self.seed)")
             }
         }
         try #require(Set(machines.map(\.contents.checkpoint)).count == 1, "seed \(self.seed)")

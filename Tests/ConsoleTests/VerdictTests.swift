@@ -30,6 +30,13 @@ import Testing
         self.expect(.unavailable, "no node can serve default")
     }
 
+    @Test func aCacheWithAWrongClockIsNotHealthy() {
+        var group = NodeStatus.Group(group: "default", role: .leader, era: 0, term: 1, commit: 9, applied: 9)
+        group.clock_ahead_ms = 7_200_000
+        self.reports[1].status.groups = [group]
+        self.expect(.degraded, "the clock of default is")
+    }
+
     @Test func aBanIsNotHealthyAndWhatLosesNothingComesBeforeASkip() {
         for at in self.reports.indices {
             self.reports[at].status.bans = [BanInfo(incident: 12, node: 3, seconds_left: 9)]

@@ -8,6 +8,9 @@ package struct NodeStatus: Codable, Equatable, Sendable {
         package var term: UInt32
         package var commit: UInt64
         package var applied: UInt64
+        /// How far a cache's own clock is ahead of a majority's; negative if it is behind. Only its leader tells, and only
+        /// while that clock is wrong.
+        package var clock_ahead_ms: Int64?
 
         package init(group: String, role: GroupRole, era: UInt32, term: UInt32, commit: UInt64, applied: UInt64) {
             self.group = group

@@ -123,6 +123,9 @@ extension NodeCore {
         self.table.groups[id].flatMap { $0.hasState && $0.isSound ? $0.machine : nil }
     }
 
+    /// How far the clock of a cache that this node leads is ahead of a majority's, in nanoseconds. Nil if it is right.
+    package func clockAhead(of id: GroupID) -> Int64? { self.table.groups[id].flatMap(self.table.clockError) }
+
     /// Whether some log is near its limit because the disk takes no snapshots.
     package var failsSnapshots: Bool { self.table.groups.contains { $0.bound.isStuck && $0.bound.failures > 0 } }
 

@@ -130,6 +130,7 @@ package final class NodeCore: CorePart {
         self.contents.superviseContents()
         self.outages.superviseOutage()
         self.turn.countTick()
+        self.table.watchClocks()
         for group in self.table.groups where self.isDueForTick(group) {
             group.isDue = true
             group.replica.roundTrip = self.roster.roundTrip

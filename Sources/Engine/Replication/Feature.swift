@@ -81,6 +81,8 @@ package enum Feature: Sendable {
     case memoryCrashes
     /// Clients that wait for a key's elements take turns across all nodes, and one entry has a pipeline's subscriptions.
     case waitingLines
+    /// A time entry can set a cache's clock back, and an expiry that was given as a date is stored as one.
+    case correctedClocks
 
     /// The protocol version that introduced it.
     @inlinable
@@ -102,7 +104,7 @@ package enum Feature: Sendable {
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
-        case .undoneTransactions, .memoryCrashes, .waitingLines:
+        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks:
             10
         }
     }

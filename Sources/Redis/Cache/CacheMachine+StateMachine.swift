@@ -19,6 +19,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.isBeforeVersion9 = call.version < Feature.meteredScripts.version
         self.isBeforeVersion10 = call.version < Feature.undoneTransactions.version
         if !self.isBeforeVersion7 { self.hasVersion7State = true }
+        if call.version >= Feature.correctedClocks.version { self.takesCorrections = true }
         self.budget = call.budget
         defer {
             call.budget = self.budget

@@ -26,10 +26,18 @@ package final class CacheMachine {
     /// What the command under way is on, and where its shards begin.
     var database = 0
     var firstShard = 0
-    /// The state's time: that of the last applied entry. It alone decides expiry.
+    /// The state's time: that of the last applied entry. With `clock`, it alone decides expiry.
     package var time = WallTime(nanoseconds: 0) {
-        didSet { invariant(self.time >= oldValue, "time goes back from \(oldValue) to \(self.time)") }
+        didSet {
+            invariant(self.time >= oldValue, "time goes back from \(oldValue) to \(self.time)")
+            self.nowMilliseconds = self.steadyTime(at: self.time)
+        }
     }
+    @exclusivity(unchecked) package internal(set) var clock = CorrectedClock()
+    /// An entry of version 10 has been applied, so the state includes `clock`.
+    @exclusivity(unchecked) package internal(set) var takesCorrections = false
+    /// `time` as a steady time (`Timescale`), which a correction does not change.
+    @exclusivity(unchecked) private(set) var nowMilliseconds: UInt64 = 0
     package private(set) var appliedIndex: LogIndex = 0
     package private(set) var countWithExpiry = 0
     /// Bytes of all records, expired ones included until they are swept: the same on every replica.
@@ -338,8 +346,6 @@ package final class CacheMachine {
 
     // MARK: Keyspace
 
-    var nowMilliseconds: UInt64 { self.time.milliseconds }
-
     func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
         var hasher = SipHasher128(key: self.keySeed)
         hasher.combine(key)
@@ -388,15 +394,18 @@ package final class CacheMachine {
     }
 
     func isAlive(_ record: Record) -> Bool {
-        guard let expiry = record.lastExpiry else { return true }
-        return !self.isOver(expiry)
+        guard let deadline = record.lastDeadline(self.timescale) else { return true }
+        return !self.isOver(deadline)
     }
 
     /// By the state's time. A read of what is over only by the clock has to wait for that.
+    ///
+    /// - Parameter expiry: as it is stored, or as a steady time.
     @inline(__always)
     func isOver(_ expiry: UInt64) -> Bool {
-        if self.nowMilliseconds > expiry { return true }
-        if self.isReading, self.readClock.milliseconds > expiry { self.needsTime = true }
+        let deadline = self.deadline(of: expiry)
+        if self.nowMilliseconds > deadline { return true }
+        if self.isReading, self.readMilliseconds > deadline { self.needsTime = true }
         return false
     }
 
@@ -623,8 +632,11 @@ package final class CacheMachine {
         }
     }
 
-    func restore(appliedIndex: LogIndex, time: WallTime) {
+    /// - Parameter clock: nil for a checkpoint from before version 10.
+    func restore(appliedIndex: LogIndex, time: WallTime, clock: CorrectedClock?) {
         self.begin(appliedIndex)
+        self.clock = clock ?? CorrectedClock()
         self.time = time
+        self.takesCorrections = clock != nil
     }
 }

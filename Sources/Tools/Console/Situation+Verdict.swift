@@ -8,7 +8,8 @@ extension Situation {
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
             self.findingsOnBans, self.findingsOnSkips, self.findingsOnData, self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
-            self.findingsOnClones, self.findingsOnBackups, self.findingsOnKey, self.findingsOnLedger,
+            self.findingsOnCacheClocks, self.findingsOnClones, self.findingsOnBackups, self.findingsOnKey,
+            self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -234,6 +235,22 @@ extension Situation {
             findings.append(Finding("the quarantine has \(counted(self.quarantined, "lost write"))", remedy: remedy))
         }
         return findings
+    }
+
+    /// One finding for all caches, because they follow the same clocks.
+    private var findingsOnCacheClocks: [Finding] {
+        let groups = self.reports.flatMap(\.status.groups).filter { $0.clock_ahead_ms != nil }
+        guard let ahead = groups.compactMap(\.clock_ahead_ms).max(by: { $0.magnitude < $1.magnitude }) else {
+            return []
+        }
+        let names = Set(groups.map(\.group)).sorted()
+        let offset = "\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
+        let remedy = Answer(
+            title: "Check the nodes' clocks",
+            detail:
+                "Keys that are given a date expire at the wrong time. A cache follows the nodes' clocks once they have agreed for a minute. It goes back only to undo a jump, and otherwise runs 10% slower until it is right."
+        )
+        return [Finding("the clock of \(listed(names)) is \(offset) the nodes' clocks", remedy: remedy)]
     }
 
     private func findingsOnSpace(_ space: SpaceInfo) -> [Finding] {

@@ -48,7 +48,10 @@ package final class TemporaryNode {
         var arguments = [
             "serve", "--dir", self.directory, "--node", "\(self.past.node)", "--password-file", passwordFile,
         ]
-        arguments += ["--as-of", "\(self.past.moment.nanoseconds)", "--redis-listen", "127.0.0.1:\(port)"]
+        // A log can be ahead of the present for hours after its cache's clock was set back. Keys must not expire by that.
+        let present = Nanoseconds.seconds(UInt64(clamping: time(nil) + 1))
+        let start = min(self.past.moment.nanoseconds, present)
+        arguments += ["--as-of", "\(start)", "--redis-listen", "127.0.0.1:\(port)"]
         for listener in ["peer", "files", "postgres-peer", "console"] {
             arguments += ["--\(listener)-listen", "127.0.0.1:0"]
         }

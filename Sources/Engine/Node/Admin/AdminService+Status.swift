@@ -15,6 +15,7 @@ extension AdminService {
             var status = NodeStatus.Group(
                 group: names[group.id] ?? "\(group.id)", role: group.roleName, era: group.term.era,
                 term: group.term.numberInEra, commit: group.commit, applied: group.applied)
+            status.clock_ahead_ms = self.core.clockAhead(of: group.id).map { $0 / 1_000_000 }
             if let space = self.core.book.supervision(of: group.id) {
                 status.role = space.isServing && space.primary == node.identity.node ? .primary : .follower
                 status.term = space.term.numberInEra

@@ -203,7 +203,7 @@ extension InSyncKeeper {
         if votes || !space.strategy.isAppointed, !group.replica.hasSealed(record.version) {
             let isSealed = group.replica.seal(
                 record.version, registerVersion: self.table.wishes(for: group).version,
-                wall: self.table.time(of: group),
+                wall: self.table.timeOfNextEntry(in: group),
                 into: &group.effects
             )
             group.replica.isHandingOver = isSealed

@@ -127,7 +127,7 @@ package final class MemberChanger: CorePart {
     ) -> Bool {
         let result = group.replica.changeMembership(
             voters: voters, learners: learners, registerVersion: self.table.wishes(for: group).version,
-            wall: self.table.time(of: group),
+            wall: self.table.timeOfNextEntry(in: group),
             now: self.now, into: &group.effects)
         guard case .accepted = result else { return false }
         if let event { self.effects.events.append(event) }

@@ -220,7 +220,7 @@ package final class Containment: CorePart {
         guard group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
         else { return }
         _ = group.replica.propose(
-            .checkpoint, payload: SkipPayload.encode(key), wall: self.table.time(of: group), now: self.now,
+            .checkpoint, payload: SkipPayload.encode(key), wall: self.table.timeOfNextEntry(in: group), now: self.now,
             into: &group.effects)
     }
 

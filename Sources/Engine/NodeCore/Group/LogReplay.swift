@@ -104,7 +104,11 @@ package struct LogReplay {
             guard let key = entry.skippedCommand, self.leftOut.remove(key) == nil else { break }
             throw MalformedBytes(
                 "entry \(entry.index) skips a command whose effect this state has: choose an earlier moment")
-        case .time: break
+        case .time:
+            guard let change = ClockChange(payload: entry.payload), let state = self.machine as? any ClockedState else {
+                break
+            }
+            change.apply(to: state, &self.call)
         }
         self.machine.advance(&self.call)
         self.call.notices.removeAll()

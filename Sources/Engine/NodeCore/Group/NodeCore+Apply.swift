@@ -41,8 +41,12 @@ extension NodeCore {
         case .empty:
             self.book.noteTerm(begunBy: entry, in: group)
             if !entry.payload.isEmpty { self.tails.endStreams(of: group, at: entry.index) }
-        case .membership, .time:
+        case .membership:
             break
+        case .time:
+            guard let change = ClockChange(payload: entry.payload), let state = group.clocked else { break }
+            change.apply(to: state, &self.call)
+            group.lastEffectiveIndex = entry.index
         case .commands:
             group.isMidEntry = !self.applyCommands(entry, to: group)
             if group.isMidEntry { return false }

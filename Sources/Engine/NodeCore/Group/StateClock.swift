@@ -22,15 +22,36 @@ package struct ClockRules: Sendable {
 ///
 /// 1. A time server is an hour ahead for some seconds, and most machines follow it, there and back.
 /// 2. Had the state's time gone with them, it would be ahead for ten hours, and what is to end at a given time would end early.
+///
+/// A cache's log can set it back (`CorrectedClock`). All of the above then holds for `time`, and entries carry `entryTime`.
 struct StateClock {
     private(set) var time = WallTime(nanoseconds: 0)
+    private var correction = CorrectedClock.Correction()
     private(set) var at = Instant(nanoseconds: 0)
     private var behindSince: Instant?
+    /// Where its latest jump forward ended, as an entry's time. The first reading of a majority is a jump too.
+    private(set) var jumpedTo = WallTime(nanoseconds: 0)
     /// A majority's clocks have been read. Until then the time may be that of an old entry, or near zero.
     private(set) var isSet = false
 
     /// The year 2262, where a kernel's clock ends. What is said to be later is no clock's reading.
     private static let latest = UInt64(Int64.max)
+
+    /// The time that an entry of this moment has.
+    var entryTime: WallTime { self.correction.entryTime(at: self.time) }
+
+    /// Starts again if the state has another correction than before, so that the next reading of a majority sets it at once.
+    ///
+    /// - Parameter applied: the time of the state's last entry.
+    /// - Returns: whether it has started again.
+    mutating func adopt(_ correction: CorrectedClock.Correction, applied: WallTime, now: Instant) -> Bool {
+        guard correction != self.correction else { return false }
+        self = StateClock()
+        self.correction = correction
+        self.at = now
+        self.follow(applied)
+        return true
+    }
 
     /// - Parameter reached: by the clocks of a majority; nil where too few are known.
     mutating func advance(to now: Instant, reached: WallTime?, by rules: ClockRules) {
@@ -50,6 +71,9 @@ struct StateClock {
                 return
             }
         }
+        if !self.isSet || reached > own && reached.distance(to: own) > rules.leap {
+            self.jumpedTo = self.correction.entryTime(at: reached)
+        }
         self.behindSince = nil
         self.isSet = true
         self.time = max(self.time, reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
@@ -57,7 +81,7 @@ struct StateClock {
 
     /// An entry has this time: whoever leads next goes on from there.
     /// - Precondition: the clock was advanced in this turn.
-    mutating func follow(_ time: WallTime) { self.time = max(self.time, time) }
+    mutating func follow(_ time: WallTime) { self.time = max(self.time, self.correction.time(at: time)) }
 }
 
 /// What a peer's beat says of its machine's wall clock.

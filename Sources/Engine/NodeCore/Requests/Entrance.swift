@@ -13,6 +13,7 @@ class Entrance {
             self.isReadPaused = false
             self.paged = self.machine as? any PagedState
             self.evicting = self.machine as? any EvictingState
+            self.clocked = self.machine as? any ClockedState
             self.describing = self.machine as? any DescribingState
         }
     }
@@ -20,6 +21,7 @@ class Entrance {
     final private(set) var paged: (any PagedState)?
     /// The same, if it is a cache.
     final private(set) var evicting: (any EvictingState)?
+    final private(set) var clocked: (any ClockedState)?
     final private(set) var describing: (any DescribingState)?
     /// See `Space.quota`.
     final var quota: Int?
@@ -68,6 +70,7 @@ class Entrance {
         self.machine = machine
         self.paged = machine as? any PagedState
         self.evicting = machine as? any EvictingState
+        self.clocked = machine as? any ClockedState
         self.describing = machine as? any DescribingState
         self.origin = origin
     }

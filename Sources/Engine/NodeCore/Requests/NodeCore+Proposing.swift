@@ -51,18 +51,21 @@ extension NodeCore {
     /// large entries cost far less than many small ones, and an idle one waits for nothing.
     func proposeQueued(_ group: Group) {
         guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
-            !self.table.awaitsClocks(of: group)
+            !self.table.awaitsClocks(of: group), !self.table.awaitsCorrection(of: group)
         else { return }
         for (node, run) in group.sessionsAsked {
             _ = group.replica.propose(
-                .session, payload: SessionPayload.encode(node, run), wall: self.table.time(of: group), now: self.now,
+                .session, payload: SessionPayload.encode(node, run), wall: self.table.timeOfNextEntry(in: group),
+                now: self.now,
                 into: &group.effects)
         }
         group.sessionsAsked.empty()
         if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
             group.wantsTime = false
+            let payload = self.table.correctionDue(in: group).map { ClockChange.correction(to: $0).payload } ?? []
             if case .accepted(let index) = group.replica.propose(
-                .time, payload: [], wall: self.table.time(of: group), now: self.now, into: &group.effects)
+                .time, payload: payload, wall: self.table.timeOfNextEntry(in: group), now: self.now,
+                into: &group.effects)
             {
                 group.lastTimeIndex = index
             }
@@ -106,7 +109,8 @@ extension NodeCore {
             }
             guard
                 case .accepted(let index) = group.replica.propose(
-                    .commands, payload: payload, writes: writes, wall: self.table.time(of: group), now: self.now,
+                    .commands, payload: payload, writes: writes, wall: self.table.timeOfNextEntry(in: group),
+                    now: self.now,
                     into: &group.effects)
             else { return }
             group.proposedIndex = index

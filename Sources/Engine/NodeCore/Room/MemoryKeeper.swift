@@ -254,7 +254,7 @@ extension MemoryKeeper {
         guard excess > 0, group.pendingMemory.eviction == nil, !group.isMidEntry else { return }
         // A little more, so that not every write needs a decision.
         let wanted = excess + min(target / 128, 128 << 10)
-        let time = self.table.time(of: group)
+        let time = self.table.timeOfNextEntry(in: group)
         let (decision, freed) = state.isFreeing ? ([], 0) : state.chooseVictims(freeing: wanted, at: time)
         var payload: [UInt8] = []
         payload.append(littleEndian: max(self.table.entryVersion, Feature.eviction.version))

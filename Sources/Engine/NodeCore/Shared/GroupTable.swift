@@ -37,6 +37,7 @@ package final class GroupTable {
     /// Kept here, because a shard's state may be made anew while the catalog's is.
     var slots: [GroupID: Range<Int>] = [:]
     var archiveDemand = ArchiveDemand()
+    var clockAgreement = ClockAgreement()
     var catalogQuestion = CatalogQuestion.none
     /// Of the copies of the catalog that this run has given up. One that is made anew begins at the first version.
     private var earlierVersion: UInt16 = 0
@@ -317,14 +318,18 @@ package final class GroupTable {
 
     /// The time that the group's next entry has. Only groups that are asked about cost anything: there may be a thousand.
     func time(of group: Group) -> WallTime {
-        if group.clock.at < self.now {
+        var isNew = false
+        if let correction = group.clocked?.clock.correction {
+            isNew = group.clock.adopt(correction, applied: group.appliedTime, now: self.now)
+        }
+        if isNew || group.clock.at < self.now {
             var reached = self.wallReached(by: group.replica.membership)
             if reached == 0, !group.clock.isSet { reached = self.wallReached(by: self.system.replica.membership) }
             group.clock.advance(
                 to: self.now, reached: reached == 0 ? nil : WallTime(nanoseconds: reached),
                 by: self.configuration.clockRules)
         }
-        return group.clock.time
+        return group.clock.entryTime
     }
 
     /// A node can come to lead before its peers' first heartbeats. A lock that it granted then would expire with their arrival.
@@ -337,18 +342,20 @@ package final class GroupTable {
     /// What a majority's clocks have reached; 0 where too few are known. Of two that differ the earlier counts, where the third is
     /// away: else each would set the time to its own.
     func wallReached(by membership: Membership) -> UInt64 {
-        Quorum.committed(membership) { member in
-            member.node == self.configuration.me.node
-                ? self.wall.nanoseconds
-                : self.roster.place(ofPeer: member.node).flatMap { self.roster.peers[$0].clock.reading(at: self.now) }
-                    ?? 0
-        }
+        Quorum.committed(membership) { self.wall(of: $0.node) }
+    }
+
+    /// What a node's clock shows; 0 where it is not known.
+    func wall(of node: NodeID) -> UInt64 {
+        guard node != self.configuration.me.node else { return self.wall.nanoseconds }
+        return self.roster.place(ofPeer: node).map { self.roster.peers[$0].clock.reading(at: self.now) } ?? 0
     }
 
     /// Keys that are over are freed by the next entry: where nobody writes the leader adds one, once there is something to
     /// free.
     func considerTime(of group: Group) {
-        if self.isTimeDue(for: group) { group.wantsTime = true }
+        self.forgetJump(ofUnused: group)
+        if self.isTimeDue(for: group) || self.correctionDue(in: group) != nil { group.wantsTime = true }
     }
 
     /// Those of further spaces fall together, once a second of the wall clock: one sync for all.

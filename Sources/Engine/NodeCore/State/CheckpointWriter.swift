@@ -37,7 +37,8 @@ package final class CheckpointWriter: CorePart {
         while let group = self.checkpointQueue.next(now: self.now) {
             guard group.agenda != nil, self.isCheckpointDue(of: group),
                 case .accepted = group.replica.propose(
-                    .checkpoint, payload: group.checkpoint.isNextAwaited ? [1] : [], wall: self.table.time(of: group),
+                    .checkpoint, payload: group.checkpoint.isNextAwaited ? [1] : [],
+                    wall: self.table.timeOfNextEntry(in: group),
                     now: self.now, into: &group.effects)
             else { continue }
             group.checkpoint.isProposed = true

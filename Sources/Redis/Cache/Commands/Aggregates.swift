@@ -33,7 +33,9 @@ struct Aggregate {
 
     /// Of the value of its record.
     var recordBytes: Int {
-        self.form.treeCount * 8 + (self.form == .expiringHash ? MemoryLayout<FieldExpiries.Span>.size : 0)
+        guard self.form == .expiringHash else { return self.form.treeCount * 8 }
+        let spans = self.expiries.spanOfDates == nil ? 1 : 2
+        return self.form.treeCount * 8 + spans * MemoryLayout<FieldExpiries.Span>.size
     }
 
     func write(to value: UnsafeMutableRawBufferPointer) {
@@ -41,6 +43,8 @@ struct Aggregate {
         if self.form.treeCount > 1 { value.storeBytes(of: self.second.word, toByteOffset: 8, as: UInt64.self) }
         guard self.form == .expiringHash else { return }
         value.storeBytes(of: self.expiries.span(ofFields: self.count), toByteOffset: 16, as: FieldExpiries.Span.self)
+        guard let dates = self.expiries.spanOfDates else { return }
+        value.storeBytes(of: dates, toByteOffset: 32, as: FieldExpiries.Span.self)
     }
 
     mutating func drop(_ nodes: TreeNodes) {

@@ -26,7 +26,7 @@ extension CacheMachine {
             writer.begin(tree: at, count: tree.count, into: &dump)
             tree.forEach { writer.put($0, ofTree: at, into: &dump) }
         }
-        writer.end(at: self.nowMilliseconds, into: &dump)
+        writer.end(at: self.nowAsDate, self.timescale, into: &dump)
         reply.bulk(dump.sealed(version: kind.version))
     }
 
@@ -65,13 +65,12 @@ extension CacheMachine {
         guard var dump = self.payload(self.arguments[2]) else {
             throw CommandError("ERR DUMP payload version or checksum are wrong")
         }
-        let now = Int64(self.nowMilliseconds)
-        let expiry = time == 0 ? nil : isAbsolute ? time : time &+ now
+        let (expiry, isOver) = self.restoredExpiry(time, isAbsolute: isAbsolute)
         guard let type = dump.byte() else { throw CommandError("ERR Bad data format") }
         let kind = RedisKind(type, from: dump.origin)
         if kind == .string {
             guard let value = dump.string(), dump.isAtEnd else { throw CommandError("ERR Bad data format") }
-            value.withUnsafeBytes { self.set(key, $0, expiry: expiry.map { UInt64(bitPattern: $0) }) }
+            value.withUnsafeBytes { self.set(key, $0, expiry: expiry) }
         } else {
             let found = if let kind { self.value(kind, &dump) } else { try self.newerValue(ofType: type, &dump) }
             guard var value = found else { throw CommandError("ERR Bad data format") }
@@ -79,12 +78,19 @@ extension CacheMachine {
                 value.drop(self.nodes)
                 throw CommandError("ERR Bad data format")
             }
-            value.expiry = expiry.map { UInt64(bitPattern: $0) }
+            value.expiry = expiry
             self.store(value, at: key)
         }
-        // Its time is over already.
-        if let expiry, expiry <= now { self.remove(key) }
+        if isOver { self.remove(key) }
         reply.ok()
+    }
+
+    /// As in Redis, a time to live that overflows is over already.
+    private func restoredExpiry(_ time: Int64, isAbsolute: Bool) -> (expiry: UInt64?, isOver: Bool) {
+        guard time > 0 else { return (nil, false) }
+        if isAbsolute { return (self.expiry(atDate: UInt64(time)), time <= self.nowAsDate) }
+        let (deadline, overflows) = time.addingReportingOverflow(Int64(self.nowMilliseconds))
+        return (UInt64(overflows ? Int64.max : deadline), overflows)
     }
 
     /// Nil where the bytes are no such value.
@@ -128,7 +134,7 @@ extension CacheMachine {
         for field in fields {
             field.name.withUnsafeBytes { name in
                 field.value.withUnsafeBytes { _ = self.put(name, $0, into: &hash) }
-                self.setExpiry(of: name, to: field.expiry, in: &hash)
+                self.setExpiry(of: name, to: field.expiry.map(self.expiry(atDate:)), in: &hash)
             }
         }
         return hash

@@ -110,14 +110,14 @@ extension CacheMachine {
         return position + 2
     }
 
-    /// In milliseconds since 1970.
+    /// The expiry as it is stored.
     private func time(at position: Int, _ form: TimeForm, name: StaticString) throws(CommandError) -> UInt64 {
         let given = try self.number(at: position)
         let invalid = CommandError("ERR invalid expire time in '\(name)' command")
         guard given >= 0, given <= FieldExpiries.latest else { throw invalid }
         let time = UInt64(given) * form.unit + (form.isAbsolute ? 0 : self.nowMilliseconds)
         guard time <= FieldExpiries.latest else { throw invalid }
-        return time
+        return form.isAbsolute ? self.expiry(atDate: time) : time
     }
 
     private func fieldOptions(isOfSet: Bool) throws(CommandError) -> FieldOptions {
@@ -174,7 +174,7 @@ extension CacheMachine {
 
     /// Gives a field that is there a time, or deletes it if that is over.
     private func expire(_ field: UnsafeRawBufferPointer, at time: UInt64, in hash: inout Aggregate) -> FieldOutcome {
-        guard time > self.nowMilliseconds else {
+        guard self.deadline(of: time) > self.nowMilliseconds else {
             _ = self.remove(field, from: &hash)
             self.noteFields("hexpired")
             return .deleted
@@ -212,7 +212,8 @@ extension CacheMachine {
         return try self.forEachField(from: first, &reply) { field, hash, reply in
             var outcome = FieldOutcome.absent
             if self.find(field, in: hash) != nil {
-                let isAllowed = condition.allows(time, after: self.expiry(of: field, in: hash))
+                let current = self.expiry(of: field, in: hash).map(self.deadline)
+                let isAllowed = condition.allows(self.deadline(of: time), after: current)
                 outcome = isAllowed ? self.expire(field, at: time, in: &hash) : .conditionFails
             }
             reply.integer(outcome.rawValue)
@@ -221,12 +222,14 @@ extension CacheMachine {
     }
 
     func httl(_ form: TimeForm, _ reply: inout ReplyBuffer) throws(CommandError) -> Bool {
-        let now = form.isAbsolute ? 0 : max(self.readClock.milliseconds, self.nowMilliseconds)
+        let now = self.readMilliseconds
         return try self.forEachField(from: self.firstField(after: 1, orElse: .syntax), &reply) { field, hash, reply in
             if self.find(field, in: hash) == nil {
                 reply.integer(FieldOutcome.absent.rawValue)
             } else if let expiry = self.expiry(of: field, in: hash) {
-                reply.integer(Int64((max(expiry, now) - now + form.unit / 2) / form.unit))
+                let left = max(self.deadline(of: expiry), now) - now
+                let milliseconds = form.isAbsolute ? self.timescale.date(of: expiry) : left
+                reply.integer(Int64((milliseconds + form.unit / 2) / form.unit))
             } else {
                 reply.integer(FieldOutcome.withoutExpiry.rawValue)
             }

@@ -66,27 +66,31 @@ extension CacheMachine {
         guard !overflow, !carry else { return reply.error("ERR invalid expire time in '\(name)' command") }
         let key = self.arguments[0]
         guard let record = self.lookup(key) else { return reply.integer(0) }
-        let current = record.expiry.map { Int64($0) }
+        // Both are dates, or both are steady times.
+        let current = record.expiry.map { Int64(isAbsolute ? self.timescale.date(of: $0) : self.deadline(of: $0)) }
         // No expiry counts as one infinitely far away.
         if (nx && current != nil) || (xx && current == nil) || (gt && (current == nil || when <= current!))
             || (lt && current != nil && when >= current!)
         {
             return reply.integer(0)
         }
-        if when <= Int64(self.nowMilliseconds) {
+        if when <= Int64(isAbsolute ? self.nowAsDate : self.nowMilliseconds) {
             self.remove(key)
         } else {
-            self.setExpiry(of: key, record, to: UInt64(when))
+            self.setExpiry(of: key, record, to: isAbsolute ? self.expiry(atDate: UInt64(when)) : UInt64(when))
         }
         reply.integer(1)
     }
 
     func ttl(unit: Int64, isAbsolute: Bool, _ reply: inout ReplyBuffer) {
         guard let record = self.lookup(self.arguments[0], touches: false) else { return reply.integer(-2) }
-        guard let expiry = record.expiry.map({ Int64($0) }) else { return reply.integer(-1) }
-        // Unsigned, or it would overflow at the end of all time.
-        if isAbsolute { return reply.integer(Int64((UInt64(expiry) + (unit == 1 ? 0 : 500)) / UInt64(unit))) }
-        let left = max(0, expiry - Int64(max(self.readClock.milliseconds, self.nowMilliseconds)))
+        guard let expiry = record.expiry else { return reply.integer(-1) }
+        if isAbsolute {
+            // Unsigned, or it would overflow at the end of all time.
+            let rounded = self.timescale.date(of: expiry) + (unit == 1 ? 0 : 500)
+            return reply.integer(Int64(rounded / UInt64(unit)))
+        }
+        let left = max(0, Int64(self.deadline(of: expiry)) - Int64(self.readMilliseconds))
         reply.integer(unit == 1 ? left : (left + 500) / 1000)
     }
 

@@ -48,7 +48,7 @@ extension CacheMachine {
         }
         let end = interval.last.next.map(position) ?? stream.second.range(of: prefix).upperBound
         let start = position(interval.first)
-        let now = max(self.readClock.milliseconds, self.nowMilliseconds)
+        let now = self.readMilliseconds
         var found = ReplyBuffer()
         var number: Int64 = 0
         stream.second.walk(start..<max(start, end)) { element, _ in
@@ -122,7 +122,10 @@ extension CacheMachine {
                     throw CommandError("ERR Invalid \(isIdle ? "IDLE" : "TIME") option argument for XCLAIM")
                 }
                 // A time that cannot be means now.
-                let time = isIdle ? Int64(clamping: now).subtractingReportingOverflow(number).partialValue : number
+                let time =
+                    isIdle
+                    ? Int64(clamping: now).subtractingReportingOverflow(number).partialValue
+                    : self.timescale.steadyTime(ofSignedDate: number)
                 options.time = time < 0 || time > Int64(clamping: now) ? now : UInt64(time)
             } else if hasMore, self.isWord(at: at, "retrycount") {
                 at += 1

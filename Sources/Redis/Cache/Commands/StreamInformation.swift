@@ -32,7 +32,7 @@ extension CacheMachine {
 
     private func describeConsumers(of group: ConsumerGroup, _ stream: Aggregate, _ reply: inout ReplyBuffer) {
         let consumers = stream.second.range(of: StreamKey.prefix(2, group.number))
-        let now = Int64(clamping: max(self.readClock.milliseconds, self.nowMilliseconds))
+        let now = Int64(clamping: self.readMilliseconds)
         reply.array(consumers.count)
         stream.second.walk(consumers) { element, _ in
             let consumer = Aggregate.consumer(element.value)
@@ -157,10 +157,11 @@ extension CacheMachine {
             reply.bulk("name")
             reply.bulk(UnsafeRawBufferPointer(rebasing: element.key.dropFirst(5)))
             reply.bulk("seen-time")
-            reply.integer(Int64(clamping: consumer.seen))
+            reply.integer(Int64(clamping: self.timescale.date(ofSteadyTime: consumer.seen)))
             if !self.isBeforeVersion9 {
                 reply.bulk("active-time")
-                reply.integer(consumer.activeTime)
+                let active = consumer.activeTime
+                reply.integer(active < 0 ? active : Int64(self.timescale.date(ofSteadyTime: UInt64(active))))
             }
             reply.bulk("pel-count")
             reply.integer(Int64(clamping: consumer.pending))
@@ -184,7 +185,7 @@ extension CacheMachine {
             reply.array(names ? 4 : 3)
             reply.bulk(id.text)
             if names { reply.bulk(stream.name(of: entry.consumer, in: group)) }
-            reply.integer(Int64(clamping: entry.time))
+            reply.integer(Int64(clamping: self.timescale.date(ofSteadyTime: entry.time)))
             reply.integer(Int64(clamping: entry.deliveries))
             return !self.exceedsReplyLimit(reply.bytes.count - self.long.start)
         }

@@ -209,8 +209,8 @@ extension CacheMachine {
                     "ERR The ID specified in XADD is equal or smaller than the target stream top item")
             }
         } else {
-            // The entry's time, the same on every replica.
-            let now = StreamID(milliseconds: self.nowMilliseconds)
+            // By the cache's clock, which is the same on every replica. IDs go on rising after it was set back.
+            let now = StreamID(milliseconds: self.nowAsDate)
             id = now.milliseconds > head.last.milliseconds ? now : next
         }
         var value = StreamBytes()

@@ -27,11 +27,11 @@ extension CommandTable {
 
 /// Strings: GET, SET and their kin. Texts and corner cases as in Redis 7.0.15.
 extension CacheMachine {
-    /// A time to live given in `unit`s of milliseconds as an absolute time; nil where it overflows or is not positive.
-    private func deadline(_ value: Int64, unit: Int64, isAbsolute: Bool) -> UInt64? {
+    /// A time to live given in `unit`s of milliseconds as it is stored; nil where it overflows or is not positive.
+    private func expiry(_ value: Int64, unit: Int64, isAbsolute: Bool) -> UInt64? {
         guard value > 0, value <= Int64.max / unit else { return nil }
         let milliseconds = value * unit
-        if isAbsolute { return UInt64(milliseconds) }
+        if isAbsolute { return self.expiry(atDate: UInt64(milliseconds)) }
         guard milliseconds <= Int64.max - Int64(self.nowMilliseconds) else { return nil }
         return self.nowMilliseconds + UInt64(milliseconds)
     }
@@ -93,7 +93,7 @@ extension CacheMachine {
         return options
     }
 
-    /// The absolute time of the options; an error, and nil, where it is none.
+    /// The expiry that the options give; an error, and nil, where it is none.
     private func time(
         of given: (value: UnsafeRawBufferPointer, unit: Int64, isAbsolute: Bool), name: StaticString,
         _ reply: inout ReplyBuffer
@@ -102,11 +102,11 @@ extension CacheMachine {
             reply.error(Text.notInteger)
             return nil
         }
-        guard let deadline = self.deadline(value, unit: given.unit, isAbsolute: given.isAbsolute) else {
+        guard let expiry = self.expiry(value, unit: given.unit, isAbsolute: given.isAbsolute) else {
             reply.error("ERR invalid expire time in '\(name)' command")
             return nil
         }
-        return deadline
+        return expiry
     }
 
     func set(_ reply: inout ReplyBuffer) throws(CommandError) {
@@ -132,7 +132,7 @@ extension CacheMachine {
             return
         }
         if options.keepsExpiry { expiry = old?.expiry }
-        if let expiry, expiry < self.nowMilliseconds {
+        if let expiry, self.deadline(of: expiry) < self.nowMilliseconds {
             // An absolute time that has passed already.
             self.remove(key)
             self.noteRemoval(of: key)
@@ -171,12 +171,12 @@ extension CacheMachine {
         guard let options = self.options(from: 1, isSet: false, &reply) else { return }
         guard let record = try self.string(key) else { return reply.null() }
         if let given = options.expiry {
-            guard let deadline = self.time(of: given, name: "getex", &reply) else { return }
+            guard let expiry = self.time(of: given, name: "getex", &reply) else { return }
             reply.bulk(record.value)
-            if deadline <= self.nowMilliseconds {
+            if self.deadline(of: expiry) <= self.nowMilliseconds {
                 self.remove(key)
             } else {
-                self.setExpiry(of: key, record, to: deadline)
+                self.setExpiry(of: key, record, to: expiry)
             }
         } else {
             reply.bulk(record.value)

@@ -180,6 +180,6 @@ extension CacheMachine {
         guard let slot = self.shards[shard].find(key, hash: hash) else { return self.mayHaveRemoved(hash, since: mark) }
         // What is over and not yet freed was there when it was looked at, or went just before.
         let record = self.shards[shard].record(at: slot)!
-        return (record.firstExpiry.map(self.isOver) ?? false) || record.modified > mark.index
+        return (record.firstDeadline(self.timescale).map(self.isOver) ?? false) || record.modified > mark.index
     }
 }

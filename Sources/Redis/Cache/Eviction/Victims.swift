@@ -95,7 +95,7 @@ extension CacheMachine {
         switch self.eviction.policy.order {
         case .idleTime: return idle
         case .frequency: return UInt64(.max - self.frequency(of: record, at: time)) << 32 | idle
-        case .expiry: return ~(record.expiry ?? .max)
+        case .expiry: return ~(record.expiry.map(self.deadline) ?? .max)
         case .chance: return self.access.random.next()
         }
     }

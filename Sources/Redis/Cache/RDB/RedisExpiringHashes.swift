@@ -30,14 +30,15 @@ struct ExpiringHashWriter {
     }
 
     /// Leaves out the fields that are over, unless all are: Redis refuses a hash without fields, and skips one that has expired.
-    func end(at now: UInt64, into dump: inout RedisDump) {
-        let alive = self.fields.filter { self.expiries[$0.key] ?? now >= now }
+    func end(at now: UInt64, _ timescale: Timescale, into dump: inout RedisDump) {
+        let dates = self.expiries.mapValues { timescale.date(of: $0) }
+        let alive = self.fields.filter { dates[$0.key] ?? now >= now }
         let fields = alive.isEmpty ? self.fields : alive
-        let earliest = fields.compactMap { self.expiries[$0.key] }.min() ?? now
+        let earliest = fields.compactMap { dates[$0.key] }.min() ?? now
         dump.put(word: earliest)
         dump.put(length: fields.count)
         for (key, value) in fields {
-            dump.put(number: self.expiries[key].map { $0 - earliest + 1 } ?? 0)
+            dump.put(number: dates[key].map { $0 - earliest + 1 } ?? 0)
             dump.put(string: key.dropFirst(CacheMachine.hashBytes))
             dump.put(string: value)
         }

@@ -28,8 +28,9 @@ package struct RedisFileWriter {
     private var checksum: UInt64 = 0
     private var hasHeader = false
     private var hasTombstones = false
-    /// The state's time, in milliseconds.
+    /// What the cache's clock showed, in milliseconds.
     private var now: UInt64 = 0
+    private var timescale = Timescale(CorrectedClock())
     private var shardCount = 0
     /// What the areas that follow hold, those with the most shards to come last.
     private var areas: [Content] = []
@@ -134,7 +135,9 @@ package struct RedisFileWriter {
         self.hasHeader = true
         self.shardCount = header.shardCount
         self.shards = header.shardCount
-        self.now = header.time.nanoseconds / 1_000_000
+        let clock = header.clock ?? CorrectedClock()
+        self.now = clock.correction.time(at: header.time).milliseconds
+        self.timescale = Timescale(clock)
         for area in 0..<Databases.areas where header.areas >> UInt32(area) & 1 == 1 {
             let database = (0..<Databases.count).first { Int(header.databases.area[$0]) == area }
             self.areas.append(
@@ -194,7 +197,8 @@ package struct RedisFileWriter {
             }
             return true
         case .database(let database):
-            guard record.expiry == 0 || record.expiry > self.now else { return true }
+            let date = self.timescale.date(of: record.expiry)
+            guard record.expiry == 0 || date > self.now else { return true }
             if self.selected != database {
                 self.selected = database
                 self.dump.put(Mark.database)
@@ -202,7 +206,7 @@ package struct RedisFileWriter {
             }
             if record.expiry > 0 {
                 self.dump.put(Mark.expiry)
-                self.dump.put(word: record.expiry)
+                self.dump.put(word: date)
             }
             self.dump.put(RedisKind(record.form).rawValue)
             self.dump.put(string: key)
@@ -215,7 +219,7 @@ package struct RedisFileWriter {
         _ bytes: UnsafeRawBufferPointer, _ offset: inout Int
     ) throws(CheckpointMalformed) -> Bool {
         guard self.value!.tree < self.value!.treeCount else {
-            if !self.value!.isSkipped { self.value!.writer.end(at: self.now, into: &self.dump) }
+            if !self.value!.isSkipped { self.value!.writer.end(at: self.now, self.timescale, into: &self.dump) }
             self.value = nil
             return true
         }

@@ -96,7 +96,7 @@ struct RedisStreamWriter {
         }
     }
 
-    func end(into dump: inout RedisDump) {
+    func end(_ timescale: Timescale, into dump: inout RedisDump) {
         dump.put(length: self.count)
         dump.put(self.head.last)
         dump.put(self.first)
@@ -115,13 +115,13 @@ struct RedisStreamWriter {
             dump.put(length: group.pending.count)
             for (id, entry) in group.pending {
                 put(id)
-                dump.put(word: entry.time)
+                dump.put(word: timescale.date(ofSteadyTime: entry.time))
                 dump.put(number: entry.deliveries)
             }
             dump.put(length: group.consumers.count)
             for (name, consumer) in group.consumers {
                 dump.put(string: name)
-                dump.put(word: consumer.seen)
+                dump.put(word: timescale.date(ofSteadyTime: consumer.seen))
                 let own = group.own[consumer.number] ?? []
                 dump.put(length: own.count)
                 for id in own { put(id) }
@@ -321,11 +321,14 @@ extension CacheMachine {
         head.nextNumber &+= 1
         stream.setHead(head, self.nodes)
         for consumer in said.consumers {
-            let activity: Consumer.Activity = self.isBeforeVersion9 ? .unrecorded : .at(consumer.active)
+            let seen = self.timescale.steadyTime(ofDate: consumer.seen)
+            let active = self.timescale.steadyTime(ofSignedDate: consumer.active)
+            let activity: Consumer.Activity = self.isBeforeVersion9 ? .unrecorded : .at(active)
             let number = consumer.name.withUnsafeBytes {
-                stream.consumer($0, of: group, now: consumer.seen, activity, self.nodes).0.number
+                stream.consumer($0, of: group, now: seen, activity, self.nodes).0.number
             }
-            for (id, time, deliveries) in consumer.pending {
+            for (id, date, deliveries) in consumer.pending {
+                let time = self.timescale.steadyTime(ofDate: date)
                 let entry = PendingEntry(consumer: number, time: time, deliveries: deliveries)
                 stream.set(entry, id, old: nil, of: &group, self.nodes)
             }

@@ -106,10 +106,10 @@ struct RedisValueWriter {
 
     /// All trees are written.
     ///
-    /// - Parameter now: the state's time, in milliseconds.
-    func end(at now: UInt64, into dump: inout RedisDump) {
-        if self.form == .expiringHash { self.expiringHash.end(at: now, into: &dump) }
-        if self.form == .stream { self.stream.end(into: &dump) }
+    /// - Parameter now: the cache's date.
+    func end(at now: UInt64, _ timescale: Timescale, into dump: inout RedisDump) {
+        if self.form == .expiringHash { self.expiringHash.end(at: now, timescale, into: &dump) }
+        if self.form == .stream { self.stream.end(timescale, into: &dump) }
     }
 }
 

@@ -351,7 +351,7 @@ extension CacheMachine {
         case .echo: run.reply.bulk(self.arguments[0])
         case .time:
             // The entry's: the same on every replica.
-            let time = max(self.time, self.readClock).nanoseconds
+            let time = self.clock.correction.time(at: max(self.time, self.readClock)).nanoseconds
             run.reply.array(2)
             run.reply.bulk(Int64(time / 1_000_000_000))
             run.reply.bulk(Int64(time / 1000 % 1_000_000))

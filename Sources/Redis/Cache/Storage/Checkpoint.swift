@@ -166,6 +166,10 @@ package struct CheckpointMalformed: Error, CustomStringConvertible {
 /// evicted keys, and each shard's `Tombstones` follow its number of records. The last four of those bytes are u32 1 if any
 /// field of a hash expires.
 ///
+/// From the first entry of version 10 on, that u32 also has the bit 2, and the header ends with the `CorrectedClock`: u64 the
+/// time of the last correction's entry, u64 the time that it set, u64 milliseconds undone, u64 the longest jump. An expiry with
+/// its top bit set is a date (`Timescale`).
+///
 /// The world does not stop: shards are written one after the other, a block at a time between other work. Of one that
 /// is about to change before its turn the list of records is copied, 8 bytes for each; and records of the checkpoint that
 /// leave the keyspace stay in memory until they are written. So a write costs hardly more while a checkpoint runs, and the
@@ -201,7 +205,9 @@ extension CacheMachine {
         CommandCoding.put(self.appliedIndex, into: &state.head)
         CommandCoding.put(self.time.nanoseconds, into: &state.head)
         CommandCoding.put(self.evictedKeys, into: &state.head)
-        CommandCoding.put(self.hasExpiringFields ? CheckpointHeader.expiringFieldsFlag : 0, into: &state.head)
+        var flags = self.hasExpiringFields ? CheckpointHeader.expiringFieldsFlag : 0
+        if self.takesCorrections { flags |= CheckpointHeader.clockFlag }
+        CommandCoding.put(flags, into: &state.head)
         if !isPlain {
             CommandCoding.put(areas, into: &state.head)
             for database in 0..<Databases.count {
@@ -209,6 +215,7 @@ extension CacheMachine {
                 CommandCoding.put(self.databases.swapped[database], into: &state.head)
             }
         }
+        if self.takesCorrections { CheckpointHeader.put(self.clock, into: &state.head) }
         for shard in state.shards { self.shards[shard].checkpointPhase = .untouched }
         self.checkpoint = state
         self.nodes.beginCheckpoint()
@@ -346,7 +353,7 @@ extension CacheMachine {
             guard header.shardCount == self.shardCount else {
                 throw CheckpointMalformed(description: "not a cache's checkpoint with \(self.shardCount) shards")
             }
-            self.restore(appliedIndex: header.index, time: header.time)
+            self.restore(appliedIndex: header.index, time: header.time, clock: header.clock)
             self.databases.area = header.databases.area
             self.databases.swapped = header.databases.swapped
             state.shards = self.shards(ofAreas: header.areas)
@@ -378,6 +385,9 @@ extension CacheMachine {
                 let record = try head.get()
                 let (keyLength, valueLength, form) = (record.keyLength, record.valueLength, record.form)
                 let expiry = record.expiry == 0 ? nil : record.expiry
+                guard self.takesCorrections || !Timescale.isDate(record.expiry) else {
+                    throw CheckpointMalformed(description: "a record with an expiry that no command gives")
+                }
                 guard has(CheckpointRecord.bytes + keyLength + valueLength) else { return offset }
                 offset += CheckpointRecord.bytes
                 if form.treeCount > 0 {

@@ -7,6 +7,7 @@ struct CheckpointHeader {
     /// Added to the number of shards.
     static let version7Flag: UInt32 = 1 << 31
     static let expiringFieldsFlag: UInt32 = 1
+    static let clockFlag: UInt32 = 2
 
     var shardCount: Int
     var index: LogIndex
@@ -17,6 +18,15 @@ struct CheckpointHeader {
     var hasVersion7State: Bool
     var evictedKeys: UInt64
     var hasExpiringFields: Bool
+    /// Nil before version 10.
+    var clock: CorrectedClock?
+
+    static func put(_ clock: CorrectedClock, into out: inout [UInt8]) {
+        CommandCoding.put(clock.correction.entryTime.nanoseconds, into: &out)
+        CommandCoding.put(clock.correction.time.nanoseconds, into: &out)
+        CommandCoding.put(clock.undoneMilliseconds, into: &out)
+        CommandCoding.put(clock.longestJump, into: &out)
+    }
 
     /// Nil where it is not whole yet.
     init?(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) throws(CheckpointMalformed) {
@@ -52,6 +62,19 @@ struct CheckpointHeader {
             guard found.count == Databases.count, found.max()! < Databases.count,
                 self.areas >> UInt32(Databases.areas) == 0
             else { throw CheckpointMalformed(description: "databases that share their keys") }
+        }
+        if self.hasVersion7State, flags & Self.clockFlag != 0 {
+            guard bytes.count - at >= 32 else { return nil }
+            let entryTime = WallTime(nanoseconds: take(UInt64.self))
+            let time = WallTime(nanoseconds: take(UInt64.self))
+            let undone = take(UInt64.self)
+            let longestJump = take(UInt64.self)
+            guard time <= entryTime, entryTime <= self.time, undone <= FieldExpiries.latest else {
+                throw CheckpointMalformed(description: "a clock that no correction gives")
+            }
+            self.clock = CorrectedClock(
+                correction: CorrectedClock.Correction(entryTime: entryTime, time: time), undoneMilliseconds: undone,
+                longestJump: longestJump)
         }
         offset = at
     }
@@ -93,9 +116,6 @@ struct CheckpointRecord {
         self.valueLength = Int(UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 4, as: UInt32.self)))
         self.expiry = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 8, as: UInt64.self))
         self.modified = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset + 16, as: UInt64.self))
-        guard self.expiry <= UInt64(Int64.max) else {
-            throw CheckpointMalformed(description: "a record with an expiry that no command gives")
-        }
         guard let form = Record.Form(rawValue: bytes[offset + 24]) else {
             throw CheckpointMalformed(description: "a record of an unknown form")
         }

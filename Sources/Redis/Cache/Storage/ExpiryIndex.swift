@@ -6,6 +6,9 @@ package import Replication
 ///
 /// An entry says a second and where in its shard's table to look; it stays behind where its key is given another time, or
 /// none, or is gone: then it finds nothing. Where most of a heap is of that kind it is made anew. 8 bytes a key.
+///
+/// The seconds are steady times (`Timescale`). So once the clock is set back, the entry of a key that expires at a date comes
+/// too early, and is then added again.
 struct ExpiryIndex {
     private var heaps: [Heap<UInt64>]
     /// Of shard i at `heaps.count + i`; at each node above the lesser of the two below it. The first is at 1.
@@ -18,6 +21,9 @@ struct ExpiryIndex {
 
     /// The second, of 1,024 ms, at whose beginning a key is surely over.
     static func second(_ expiry: UInt64) -> UInt32 { UInt32(clamping: (expiry >> 10) + 1) }
+
+    /// What an entry has of its key's hash.
+    static func keptBits(of hash: UInt64) -> UInt64 { hash & (0xffff_ffff << 20) }
 
     /// None: `UInt32.max`.
     var next: UInt32 { self.earliest[1] }
@@ -80,7 +86,7 @@ struct ExpiryIndex {
 extension CacheMachine {
     /// When the first key is to be freed; nil where none has an expiry.
     package var nextExpiry: WallTime? {
-        self.expiries.next == .max ? nil : WallTime(nanoseconds: UInt64(self.expiries.next) << 10 * 1_000_000)
+        self.expiries.next == .max ? nil : self.entryTime(atSteadyTime: UInt64(self.expiries.next) << 10)
     }
 
     /// Keys that are freed after one entry, but for the last shard's: many end in one second where a job has filled the cache.
@@ -90,19 +96,41 @@ extension CacheMachine {
     /// every replica frees the same: shard by shard from the first, all of a shard that are over.
     package func expire() {
         self.nodes.reclaim(Self.freedAtOnce)
+        self.free(before: self.nowMilliseconds & ~1023, atMost: Self.freedAtOnce)
+    }
+
+    /// Also what has ended within this second, and however much it is.
+    func freeAllThatIsOver() { self.free(before: self.nowMilliseconds, atMost: .max) }
+
+    /// What a pass over the index has found besides the keys that it freed.
+    private struct Sweep {
+        /// What has an earlier deadline is freed.
+        let end: UInt64
+        /// Whether an entry can be due before its key is.
+        let meetsEarlyEntries: Bool
+        /// Keys of the current shard that stay, and have fields to be freed.
+        var hashes: Set<[UInt8]> = []
+        /// Entries that came too early. They are added after the pass, which might take them again.
+        var early: [(second: UInt32, hash: UInt64, shard: Int)] = []
+    }
+
+    private func free(before time: UInt64, atMost limit: Int) {
         // The last second of all stands for none.
-        let second = min(UInt32(clamping: self.nowMilliseconds >> 10), .max - 1)
+        let end = min(time, UInt64(UInt32.max - 1) << 10)
+        let second = UInt32((end + 1023) >> 10)
         guard self.expiries.next <= second else { return }
+        var sweep = Sweep(end: end, meetsEarlyEntries: end % 1024 != 0 || self.clock.undoneMilliseconds > 0)
         let before = self.count
         var fields = 0
-        while before - self.count + fields < Self.freedAtOnce, let shard = self.expiries.shardDue(at: second) {
-            var hashes: Set<[UInt8]> = []
+        while before - self.count + fields < limit, let shard = self.expiries.shardDue(at: second) {
+            sweep.hashes = []
             while let hash = self.expiries.removeDue(at: second, in: shard) {
-                self.free(second, near: hash, in: shard, hashes: &hashes)
+                self.free(near: hash, in: shard, &sweep)
             }
-            fields += self.freeFields(of: hashes, in: shard)
+            fields += self.freeFields(of: sweep.hashes, in: shard)
             self.shrink(shard)
         }
+        for entry in sweep.early { self.expiries.add(entry.second, hash: entry.hash, in: entry.shard) }
         self.statistics?.expired(before - self.count)
         if !self.changes.isEmpty { self.publishExpired() }
         self.noticeTrackedKeys()
@@ -119,35 +147,38 @@ extension CacheMachine {
     }
 
     /// Frees what is over of the records that lie together in a shard's table from this hash's place on.
-    ///
-    /// - Parameter hashes: gets the keys that stay, and have fields to be freed.
-    private func free(_ second: UInt32, near hash: UInt64, in shard: Int, hashes: inout Set<[UInt8]>) {
+    private func free(near hash: UInt64, in shard: Int, _ sweep: inout Sweep) {
         guard var slot = self.shards[shard].home(hash) else { return }
         while let record = self.shards[shard].record(at: slot) {
-            if let expiry = record.expiry, ExpiryIndex.second(expiry) <= second {
+            if let expiry = record.expiry, self.deadline(of: expiry) < sweep.end {
                 self.willChange(shard)
                 // Another record may move into the slot.
                 self.remove(slot, in: shard)
-            } else {
-                if let span = record.fieldSpan, ExpiryIndex.second(span.first) <= second {
-                    hashes.insert(Array(record.key))
-                }
-                slot = (slot + 1) & (self.shards[shard].capacity - 1)
+                continue
             }
+            if let deadline = record.firstDeadline(self.timescale) {
+                if deadline < sweep.end {
+                    sweep.hashes.insert(Array(record.key))
+                } else if sweep.meetsEarlyEntries, ExpiryIndex.keptBits(of: self.hash(record.key)) == hash {
+                    sweep.early.append((ExpiryIndex.second(deadline), hash, shard))
+                }
+            }
+            slot = (slot + 1) & (self.shards[shard].capacity - 1)
         }
     }
 
     func noteExpiry(of record: Record, hash: UInt64, in shard: Int) {
-        guard let expiry = record.firstExpiry else { return }
+        guard let deadline = record.firstDeadline(self.timescale) else { return }
         self.expiries.reserve(self.shards.count)
         if self.expiries.count(in: shard) > 2 * self.shards[shard].expiring + 32 {
             self.expiries.removeAll(in: shard)
             for slot in 0..<self.shards[shard].capacity {
-                guard let other = self.shards[shard].record(at: slot), let expiry = other.firstExpiry else { continue }
-                self.expiries.add(ExpiryIndex.second(expiry), hash: self.hash(other.key), in: shard)
+                guard let other = self.shards[shard].record(at: slot), let due = other.firstDeadline(self.timescale)
+                else { continue }
+                self.expiries.add(ExpiryIndex.second(due), hash: self.hash(other.key), in: shard)
             }
         } else {
-            self.expiries.add(ExpiryIndex.second(expiry), hash: hash, in: shard)
+            self.expiries.add(ExpiryIndex.second(deadline), hash: hash, in: shard)
         }
     }
 }

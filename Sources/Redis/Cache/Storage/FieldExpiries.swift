@@ -1,10 +1,10 @@
-/// When the fields of a hash expire, in milliseconds since 1970: the hash's second tree. A field is named by its key in the
+/// When the fields of a hash expire, as `Timescale` describes: the hash's second tree. A field is named by its key in the
 /// first tree, and has two elements here:
 ///
 /// 1. the byte 0 and its key, with the time as the value;
 /// 2. the byte 1, the time and its key, so that the second half of the tree is in the order of the times.
 ///
-/// Times have their highest byte first. All operations take O(log n), and for each field that they give.
+/// Times have their highest byte first, so all steady times come before all dates. All operations take O(log n), and for each field that they give.
 struct FieldExpiries {
     /// The last moments at which the first field, and any field, is alive. `UInt64.max` is for ever.
     struct Span: BitwiseCopyable {
@@ -22,11 +22,13 @@ struct FieldExpiries {
 
     static func mayHave(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch key.first {
-        case Self.byField: value.count == Self.timeBytes && Self.time(value) <= Self.latest
-        case Self.byTime: key.count > Self.timeBytes && Self.entry(key).time <= Self.latest
+        case Self.byField: value.count == Self.timeBytes && Self.isPossible(Self.time(value))
+        case Self.byTime: key.count > Self.timeBytes && Self.isPossible(Self.entry(key).time)
         default: false
         }
     }
+
+    private static func isPossible(_ expiry: UInt64) -> Bool { expiry & ~Timescale.dateFlag <= Self.latest }
 
     /// What an element of the first half says; nil for one of the second.
     static func expiry(in element: TreeElement) -> (field: [UInt8], time: UInt64)? {
@@ -55,25 +57,47 @@ struct FieldExpiries {
         return ([Self.byField] + field).withUnsafeBytes { self.tree.value(of: $0).map(Self.time) }
     }
 
+    private func span(of positions: Range<Int>) -> Span? {
+        guard let first = positions.first, let last = positions.last else { return nil }
+        return Span(first: Self.entry(self.tree[first].key).time, last: Self.entry(self.tree[last].key).time)
+    }
+
+    /// Of the fields that expire at a steady time, or never.
+    ///
+    /// - Parameter fields: how many the hash has.
     func span(ofFields fields: Int) -> Span {
-        let (first, count) = (self.position(from: 0), self.tree.count)
-        guard first < count else { return Span(first: .max, last: .max) }
-        let last = count - first < fields ? .max : Self.entry(self.tree[count - 1].key).time
-        return Span(first: Self.entry(self.tree[first].key).time, last: last)
-    }
-
-    func count(before time: UInt64) -> Int {
-        self.tree.isEmpty ? 0 : self.position(from: time) - self.position(from: 0)
-    }
-
-    /// The earliest first.
-    func fields(before time: UInt64, atMost limit: Int = .max) -> [(field: [UInt8], time: UInt64)] {
         let first = self.position(from: 0)
+        var span = self.span(of: first..<self.position(from: Timescale.dateFlag)) ?? Span(first: .max, last: 0)
+        if self.tree.count - first < fields { span.last = .max }
+        return span
+    }
+
+    /// Of the fields that expire at a date. Nil if there are none.
+    var spanOfDates: Span? { self.span(of: self.position(from: Timescale.dateFlag)..<self.tree.count) }
+
+    /// Of the fields that are over at a steady time: those with a steady time, and those with a date.
+    private func positions(before time: UInt64, _ timescale: Timescale) -> [Range<Int>] {
+        guard !self.tree.isEmpty else { return [] }
+        let date = timescale.date(ofSteadyTime: time) | Timescale.dateFlag
+        return [
+            self.position(from: 0)..<self.position(from: time),
+            self.position(from: Timescale.dateFlag)..<self.position(from: date),
+        ]
+    }
+
+    func count(before time: UInt64, _ timescale: Timescale) -> Int {
+        self.positions(before: time, timescale).reduce(0) { $0 + $1.count }
+    }
+
+    /// In the tree's order.
+    func fields(before time: UInt64, _ timescale: Timescale, atMost limit: Int) -> [(field: [UInt8], time: UInt64)] {
         var fields: [(field: [UInt8], time: UInt64)] = []
-        self.tree.walk(first..<first + min(limit, self.count(before: time))) { element, _ in
-            let entry = Self.entry(element.key)
-            fields.append((Array(entry.field), entry.time))
-            return true
+        for positions in self.positions(before: time, timescale) where !positions.isEmpty {
+            self.tree.walk(positions.prefix(limit - fields.count)) { element, _ in
+                let entry = Self.entry(element.key)
+                fields.append((Array(entry.field), entry.time))
+                return true
+            }
         }
         return fields
     }

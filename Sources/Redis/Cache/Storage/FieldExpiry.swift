@@ -24,27 +24,29 @@ extension CacheMachine {
     /// Of those that are alive. A read that depends on all fields asks for it, so that it waits for the time if it has to.
     func fieldCount(_ hash: Aggregate) -> Int {
         guard hash.form == .expiringHash else { return hash.count }
-        let over = hash.expiries.count(before: self.nowMilliseconds)
-        if self.isReading, hash.expiries.count(before: self.readClock.milliseconds) > over { self.needsTime = true }
+        let over = hash.expiries.count(before: self.nowMilliseconds, self.timescale)
+        if self.isReading, hash.expiries.count(before: self.readMilliseconds, self.timescale) > over {
+            self.needsTime = true
+        }
         return max(0, hash.count - over)
     }
 
     /// The fields that are over and not freed yet.
     func gaps(in hash: Aggregate) -> Gaps {
         guard self.fieldCount(hash) < hash.count else { return Gaps() }
-        let over = hash.expiries.fields(before: self.nowMilliseconds, atMost: hash.count - 1)
+        let over = hash.expiries.fields(before: self.nowMilliseconds, self.timescale, atMost: hash.count - 1)
         self.budget -= over.count * Work.key
         return Gaps(over.map { $0.field.withUnsafeBytes { hash.first.find($0).position } })
     }
 
-    /// Frees the earliest fields that are over, of a key in the area that is entered. Returns how many.
+    /// Frees fields that are over, of a key in the area that is entered. Returns how many.
     func freeFields(of key: UnsafeRawBufferPointer, atMost limit: Int) -> Int {
         let hashOfKey = self.hash(key)
         let shard = self.shardIndex(hashOfKey)
         guard let slot = self.shards[shard].find(key, hash: hashOfKey), let record = self.shards[shard].record(at: slot)
         else { return 0 }
         var hash = self.aggregate(record)
-        let over = hash.expiries.fields(before: self.nowMilliseconds, atMost: limit)
+        let over = hash.expiries.fields(before: self.nowMilliseconds, self.timescale, atMost: limit)
         for (field, time) in over {
             field.withUnsafeBytes { _ = hash.first.remove($0, self.nodes) }
             hash.expiries.remove(field, at: time, self.nodes)

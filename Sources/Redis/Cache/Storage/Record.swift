@@ -124,20 +124,39 @@ struct Record {
         get { self.base.load(fromByteOffset: 22, as: Mark.self) }
         nonmutating set { self.base.storeBytes(of: newValue, toByteOffset: 22, as: Mark.self) }
     }
-    /// Milliseconds since 1970; nil: for ever.
+    /// In milliseconds, as `Timescale` describes; nil: for ever.
     var expiry: UInt64? { self.hasExpiry ? self.base.load(fromByteOffset: 24, as: UInt64.self) : nil }
     /// - Precondition: it has one.
     func replaceExpiry(with expiry: UInt64) { self.base.storeBytes(of: expiry, toByteOffset: 24, as: UInt64.self) }
 
     var hasExpiringFields: Bool { self.base.load(fromByteOffset: 21, as: UInt8.self) == Form.expiringHash.rawValue }
-    /// Of a hash with such fields. They follow its trees' roots, so they can be read while a command changes the trees.
-    var fieldSpan: FieldExpiries.Span? {
-        self.hasExpiringFields ? self.value.loadUnaligned(fromByteOffset: 16, as: FieldExpiries.Span.self) : nil
+
+    /// Of a hash with such fields, in steady times. The spans follow its trees' roots, so they can be read while a command
+    /// changes the trees. The second span is there only if some field expires at a date.
+    func fieldSpan(_ timescale: Timescale) -> FieldExpiries.Span? {
+        guard self.hasExpiringFields else { return nil }
+        var span = self.value.loadUnaligned(fromByteOffset: 16, as: FieldExpiries.Span.self)
+        guard self.valueLength > 32 else { return span }
+        let dates = self.value.loadUnaligned(fromByteOffset: 32, as: FieldExpiries.Span.self)
+        span.first = min(span.first, timescale.deadline(of: dates.first))
+        span.last = max(span.last, timescale.deadline(of: dates.last))
+        return span
     }
-    /// When the key, or else the first of its fields, is over.
-    var firstExpiry: UInt64? { self.fieldSpan.map { min($0.first, self.expiry ?? .max) } ?? self.expiry }
-    /// When the key, or else the last of its fields, is over.
-    var lastExpiry: UInt64? { self.fieldSpan.map { min($0.last, self.expiry ?? .max) } ?? self.expiry }
+
+    /// The steady time after which the key, or else the first of its fields, is over.
+    func firstDeadline(_ timescale: Timescale) -> UInt64? {
+        let own = self.expiry.map(timescale.deadline)
+        guard let span = self.fieldSpan(timescale) else { return own }
+        return min(span.first, own ?? .max)
+    }
+
+    /// The steady time after which the key, or else the last of its fields, is over.
+    @inline(__always)
+    func lastDeadline(_ timescale: Timescale) -> UInt64? {
+        let own = self.expiry.map(timescale.deadline)
+        guard self.hasExpiringFields, let span = self.fieldSpan(timescale) else { return own }
+        return min(span.last, own ?? .max)
+    }
 
     var size: Int { Self.size(key: self.keyLength, value: self.valueLength, hasExpiry: self.hasExpiry) }
     /// What it takes in its slab.

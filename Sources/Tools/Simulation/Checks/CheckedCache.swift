@@ -84,6 +84,14 @@ final class CheckedCache: StateMachine, DigestedState, EvictingState {
     }
 }
 
+extension CheckedCache: ClockedState {
+    var clock: CorrectedClock { self.cache.clock }
+    var takesCorrections: Bool { self.cache.takesCorrections }
+
+    func noteJump(to time: WallTime, _ call: inout Call) { self.cache.noteJump(to: time, &call) }
+    func setClockBack(to target: WallTime, _ call: inout Call) { self.cache.setClockBack(to: target, &call) }
+}
+
 extension CheckedCache: HostedState {
     var count: Int { self.cache.count }
     var summaryVersion: UInt64 { self.cache.summaryVersion }

@@ -15,6 +15,8 @@ final class LifetimeCheck: WorldPart {
     /// For so long since then a leader could not commit. A node that starts meanwhile knows no later time than the last entry's.
     private var stalled: Nanoseconds = 0
     private var lastCommit: LogIndex = 0
+    /// Since when a leader has had what it needs to set the cache's clock back.
+    private var correctableSince: Nanoseconds?
 
     private static let lookInterval = Nanoseconds.milliseconds(20)
 
@@ -45,8 +47,29 @@ final class LifetimeCheck: WorldPart {
     /// It follows a majority's clocks at once for as much as this, and farther where they stay so for a minute.
     private static let leap = Nanoseconds.seconds(1)
 
+    /// After `wrong-boot`, a leader that has seen the right clocks for over a minute sets the cache's clock back.
+    private func checkCorrection(at node: SimulatedNode) throws {
+        guard let boot = self.world.faults.clocks.wrongBoot, node.core?.inspect(.default)?.role == .leader else {
+            return
+        }
+        guard self.now > max(boot.upperBound, node.startedAt) + .seconds(61),
+            let ahead = node.core?.clockAhead(of: .default), ahead > Nanoseconds.seconds(60)
+        else { return self.correctableSince = nil }
+        let since = self.correctableSince ?? self.now
+        self.correctableSince = since
+        guard self.now - since > .seconds(5) else { return }
+        throw Violation(.keysEndInTime, "the cache's clock is still \(ahead / 1_000_000) ms ahead")
+    }
+
+    /// Whether the cache's clock may have followed a jump since then.
+    private func mayHaveJumped(since time: Nanoseconds) -> Bool {
+        guard let boot = self.world.faults.clocks.wrongBoot else { return self.now >= .seconds(60) }
+        return time < boot.upperBound && self.now >= boot.lowerBound
+    }
+
     func check(by number: Int, at node: SimulatedNode) throws {
         guard self.options.workload == .locks, let last = self.all.last else { return }
+        try self.checkCorrection(at: node)
         let operation = self.operations[number]
         if number == last {
             self.unledBefore = self.unled
@@ -64,7 +87,7 @@ final class LifetimeCheck: WorldPart {
             let unknown = node.startedAt > lock.toldAt ? self.stalled : 0
             guard operation.time - lock.toldAt > self.longest(lifetime) + unknown else { return }
         } else {
-            guard age + lifetime / 50 + Self.leap < lifetime, self.now < .seconds(60) else { return }
+            guard age + lifetime / 50 + Self.leap < lifetime, !self.mayHaveJumped(since: lock.time) else { return }
         }
         throw Violation(
             .keysEndInTime,

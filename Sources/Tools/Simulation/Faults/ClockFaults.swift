@@ -1,7 +1,28 @@
+import NodeCore
 import Replication
 
 /// Wall clocks that jump, and clocks that drift.
 final class ClockFaults: WorldPart {
+    /// From the moment at which all machines lose power to that at which their clocks are set right.
+    private(set) var wrongBoot: Range<Nanoseconds>?
+
+    /// Hardware clocks in local time do that. It waits until the cache has the version that logs its jumps.
+    func injectWrongBoot(_ draw: inout Random) {
+        let caches = self.nodes.compactMap { $0.core?.appliedState(of: .default) as? any ClockedState }
+        guard self.wrongBoot == nil, caches.contains(where: \.takesCorrections) else { return }
+        let distance = .seconds(3600) + draw.below(.seconds(3600))
+        let length = .seconds(5) + draw.below(.seconds(5))
+        self.wrongBoot = self.now..<self.now + length
+        let nodes = self.present
+        let era = self.world.era
+        for node in nodes { self.moveClock(of: node, by: distance, isAhead: true) }
+        self.world.faults.processes.injectTotalPowerCut(&draw)
+        self.after(length) {
+            guard self.world.era == era else { return }
+            for node in nodes { self.moveClock(of: node, by: distance, isAhead: false) }
+        }
+    }
+
     func injectJump(_ draw: inout Random) {
         let node = self.anyNode(&draw)
         let distance = draw.below(draw.chance(1, in: 2) ? .seconds(1) : .seconds(3600))

@@ -93,6 +93,7 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case allDisksSlow = "all-disks-slow"
     // See `SimulatedTraps`.
     case lackOfMemory = "lack-of-memory"
+    case wrongBoot = "wrong-boot"
 }
 
 /// How a kind of fault comes into a run.
@@ -153,6 +154,10 @@ extension FaultKind {
         case .clockJump:
             .injected(2, "a wall clock jumps, or all do, ahead or back, up to an hour; mostly it is set right soon") {
                 $0.clocks.injectJump(&$1)
+            }
+        case .wrongBoot:
+            .optional(2, "once, all machines lose power and start with their clocks hours ahead, for some seconds") {
+                $0.clocks.injectWrongBoot(&$1)
             }
         case .oneWayCut:
             .injected(4, "what one node says to another does not arrive; the other way is open") {
