@@ -30,7 +30,7 @@ private final class ClockedCache {
     func jump(to time: UInt64) {
         let entryTime = max(self.machine.time, self.machine.clock.correction.entryTime(at: Self.wall(time)))
         var call = Call(index: self.machine.appliedIndex + 1, time: entryTime)
-        self.machine.noteJump(to: entryTime, &call)
+        self.machine.noteJump(self.machine.time..<entryTime, &call)
         self.machine.advance(&call)
     }
 
@@ -169,6 +169,26 @@ private final class ClockedCache {
         #expect(cache.now == 20_000)
         cache.setBack(to: 9999)
         #expect(cache.now == 20_000)
+    }
+
+    @Test func twoJumpsAreUndoneTogether() {
+        let cache = Self.jumped()
+        cache.jump(to: 3 * Self.hour)
+        cache.setBack(to: 1000)
+        #expect(cache.now == 1000)
+    }
+
+    @Test func aStepBackIsRememberedForAnHourOrUntilTheCorrection() throws {
+        let cache = Self.jumped()
+        var call = Call(index: cache.machine.appliedIndex + 1, time: cache.machine.time)
+        cache.machine.noteStepBack(&call)
+        cache.machine.advance(&call)
+        try cache.restart()
+        let later = WallTime(nanoseconds: call.time.nanoseconds + .milliseconds(Self.hour))
+        #expect(cache.machine.clock.hasRecentStepBack(at: call.time))
+        #expect(!cache.machine.clock.hasRecentStepBack(at: later))
+        cache.setBack(to: 1000)
+        #expect(!cache.machine.clock.hasRecentStepBack(at: call.time))
     }
 
     @Test func aCacheThatWasNeverWrittenRemembersItsJump() throws {

@@ -1,6 +1,7 @@
 import Cache
 import Catalog
 import Replication
+import Simulation
 import Testing
 
 @testable import NodeCore
@@ -13,11 +14,11 @@ import Testing
         let cluster = CoreCluster(3)
         private var client: ClientID = 0
 
-        init(_ strategy: Strategy = .consensus) {
+        init(_ strategy: Strategy = .consensus, isUsed: Bool = true) {
             self.cluster.strategy = strategy
             self.cluster.checkpointInterval = .seconds(20)
             self.start()
-            #expect(self.write("first", "1") == "+OK\r\n")
+            if isUsed { #expect(self.write("first", "1") == "+OK\r\n") }
         }
 
         var leader: UInt32 { self.cluster.leaders()[0] }
@@ -91,6 +92,7 @@ import Testing
         var random = Random(seed: seed)
         let story = Story()
         story.restartAll(offset: 2 * Self.hour)
+        story.cluster.idle(.seconds(1))
         story.setClocks(0)
         story.cluster.idle(.milliseconds(59_900))
         let leader = story.leader
@@ -108,6 +110,66 @@ import Testing
         if seed > 2 { story.restartAll(offset: 0) }
         story.cluster.idle(.seconds(seed > 2 ? 62 : 3))
         story.checkExpiry("seed \(seed)")
+    }
+
+    /// A rest counts as a jump, but nobody has seen these clocks step back.
+    @Test func hostsThatStartBehindCostNoSession() {
+        let story = Story()
+        story.restartAll(offset: 8 * Self.hour)
+        #expect(story.write("session", "cart", "EX", "3600") == "+OK\r\n")
+        story.restartAll(offset: 3 * Self.hour)
+        story.cluster.idle(.seconds(70))
+        story.setClocks(8 * Self.hour)
+        story.cluster.idle(.seconds(65))
+        #expect(story.error == nil)
+        #expect(story.write("session", "other", "NX") == "_\r\n")
+    }
+
+    /// The operator stops the nodes to set their clocks.
+    @Test func clocksThatWereSetRightUnseenAreFollowedLater() {
+        let story = Story()
+        story.restartAll(offset: 2 * Self.hour)
+        #expect(story.write("second", "2") == "+OK\r\n")
+        story.restartAll(offset: 0)
+        story.cluster.idle(.seconds(15 * 60 - 10))
+        #expect(story.error != nil)
+        story.cluster.idle(.seconds(12))
+        story.checkExpiry("corrected")
+    }
+
+    @Test func aLeaderThatMissedTheStepLearnsOfItFromTheLog() {
+        let story = Story()
+        story.restartAll(offset: 2 * Self.hour)
+        story.cluster.idle(.seconds(1))
+        story.setClocks(0)
+        story.cluster.idle(.seconds(10))
+        story.restartAll(offset: 0)
+        story.cluster.idle(.seconds(62))
+        story.checkExpiry("corrected")
+    }
+
+    @Test func aJumpInTwoStepsIsUndone() {
+        let story = Story()
+        story.restartAll(offset: Self.hour)
+        #expect(story.write("second", "2") == "+OK\r\n")
+        story.restartAll(offset: 2 * Self.hour)
+        #expect(story.write("third", "3") == "+OK\r\n")
+        story.cluster.idle(.seconds(1))
+        story.setClocks(0)
+        story.cluster.idle(.seconds(62))
+        story.checkExpiry("corrected")
+    }
+
+    @Test(arguments: [false, true]) func aCacheThatIsFirstUsedAroundTheJumpIsCorrected(isDuringJump: Bool) {
+        let story = Story(isUsed: false)
+        story.cluster.idle(.seconds(1))
+        story.restartAll(offset: 2 * Self.hour)
+        story.cluster.idle(.seconds(1))
+        if !isDuringJump { story.setClocks(0) }
+        #expect(story.write("first", "1") == "+OK\r\n")
+        story.setClocks(0)
+        story.cluster.idle(.seconds(62))
+        story.checkExpiry("corrected")
     }
 
     /// A pause between two writes is no jump.
@@ -132,13 +194,21 @@ import Testing
         story.checkExpiry("corrected")
     }
 
+    /// The simulator's locks must last for their time, before and after the correction.
+    @Test(arguments: Strategy.allCases) func theJumpIsUndoneAmongOtherFaults(strategy: Strategy) throws {
+        let options =
+            "strategy=\(strategy.name)+workload=locks+faults=wrong-boot=20,connection-drop,steady,every=2000+ticks=4500"
+        #expect(try reaches(from: "0+" + options, within: 2) { $0.undoneMilliseconds > 3_000_000 })
+    }
+
     @Test func aFewLateReadingsDoNotRestartTheMinute() {
         var agreement = ClockAgreement()
         func time(_ seconds: UInt64) -> WallTime { WallTime(nanoseconds: .seconds(1_700_000_000 + seconds)) }
         for second in 1...61 as ClosedRange<UInt64> {
             let (now, lateness) = (Instant(nanoseconds: .seconds(second)), second % 20 == 0 ? 2 : 0 as UInt64)
             agreement.note(time(second - lateness), now: now, by: ClockRules())
-            #expect(agreement.vouches(for: time(second), now: now, by: ClockRules()) == (second == 61))
+            #expect(agreement.duration(leadingTo: time(second), now: now, by: ClockRules()) == .seconds(second - 1))
+            #expect(agreement.stepBack(now: now) == 0)
         }
     }
 

@@ -124,7 +124,7 @@ extension NodeCore {
     }
 
     /// How far the clock of a cache that this node leads is ahead of a majority's, in nanoseconds. Nil if it is right.
-    package func clockAhead(of id: GroupID) -> Int64? { self.table.groups[id].flatMap(self.table.clockError) }
+    package func clockAhead(of id: GroupID) -> Int64? { self.table.groups[id].flatMap(self.peerWatch.clocks.error) }
 
     /// Whether some log is near its limit because the disk takes no snapshots.
     package var failsSnapshots: Bool { self.table.groups.contains { $0.bound.isStuck && $0.bound.failures > 0 } }

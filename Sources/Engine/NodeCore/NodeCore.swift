@@ -102,6 +102,7 @@ package final class NodeCore: CorePart {
         }
         self.peerWatch.meet(self.table.wake(.system)!.replica.membership)
         self.proof.resumeRollback()
+        self.peerWatch.clocks.start()
     }
 
     /// The shell sets it from the catalog's record of backups.
@@ -130,7 +131,7 @@ package final class NodeCore: CorePart {
         self.contents.superviseContents()
         self.outages.superviseOutage()
         self.turn.countTick()
-        self.table.watchClocks()
+        self.peerWatch.clocks.tick()
         for group in self.table.groups where self.isDueForTick(group) {
             group.isDue = true
             group.replica.roundTrip = self.roster.roundTrip
@@ -142,7 +143,7 @@ package final class NodeCore: CorePart {
             self.state.logLimit.superviseLog(of: group)
             self.state.checkpoints.considerCheckpoint(of: group)
             self.state.checkpoints.considerAskingForCheckpoint(of: group)
-            self.table.considerTime(of: group)
+            self.peerWatch.clocks.considerTime(of: group)
             self.state.receiver.superviseSnapshots(of: group)
             self.control.changer.considerReplacements(in: group)
             self.control.changer.considerLeavers(in: group)

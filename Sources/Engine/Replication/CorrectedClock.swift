@@ -36,37 +36,53 @@ package struct CorrectedClock: Equatable, Sendable {
 
     /// A clock that is ahead by less is left to run slower.
     package static let leastCorrection = Nanoseconds.seconds(1)
+    private static let lifeOfStepBack = Nanoseconds.seconds(3600)
 
     package private(set) var correction: Correction
     /// The sum of all corrections.
     package private(set) var undoneMilliseconds: UInt64
-    /// The longest jump forward, less what has been undone of it.
-    package private(set) var longestJump: Nanoseconds
+    /// The sum of its jumps forward, less what has been undone.
+    package private(set) var jumped: Nanoseconds
+    /// The time of the entry that reported a step back of the nodes' clocks; zero if none has since the last correction.
+    package private(set) var steppedBackAt: WallTime
 
-    package init(correction: Correction = Correction(), undoneMilliseconds: UInt64 = 0, longestJump: Nanoseconds = 0) {
+    package init(
+        correction: Correction = Correction(), undoneMilliseconds: UInt64 = 0, jumped: Nanoseconds = 0,
+        steppedBackAt: WallTime = WallTime(nanoseconds: 0)
+    ) {
         self.correction = correction
         self.undoneMilliseconds = undoneMilliseconds
-        self.longestJump = longestJump
+        self.jumped = jumped
+        self.steppedBackAt = steppedBackAt
     }
 
-    /// Both are entries' times.
-    package mutating func noteJump(from earlier: WallTime, to later: WallTime) {
-        guard later > earlier else { return }
-        let length = self.correction.time(at: later).nanoseconds - self.correction.time(at: earlier).nanoseconds
-        self.longestJump = max(self.longestJump, length)
+    /// - Parameter jump: in entries' times.
+    package mutating func noteJump(_ jump: Range<WallTime>) {
+        let start = self.correction.time(at: jump.lowerBound)
+        let end = self.correction.time(at: jump.upperBound)
+        self.jumped += min(end.nanoseconds - start.nanoseconds, .max - self.jumped)
     }
 
-    /// The clock after an entry has set it back to `target`. Nil if it is not ahead, or if no jump explains how far it is.
-    /// So it never goes to before the jump, and clocks that start in 1970 do not move it.
+    package mutating func noteStepBack(at entryTime: WallTime) { self.steppedBackAt = entryTime }
+
+    /// An old report says nothing about today's clocks.
+    package func hasRecentStepBack(at entryTime: WallTime) -> Bool {
+        guard self.steppedBackAt.nanoseconds > 0 else { return false }
+        let age = max(entryTime, self.steppedBackAt).nanoseconds - self.steppedBackAt.nanoseconds
+        return age < Self.lifeOfStepBack
+    }
+
+    /// The clock after an entry has set it back to `target`. Nil if it is not ahead, or if its jumps do not explain how far.
+    /// So it never goes to before the jumps that it undoes, and clocks that start in 1970 do not move it.
     package func setBack(to target: WallTime, at entryTime: WallTime) -> CorrectedClock? {
         let shown = self.correction.time(at: entryTime)
         guard shown > target else { return nil }
         let milliseconds = (shown.nanoseconds - target.nanoseconds) / 1_000_000
         let distance = Nanoseconds.milliseconds(milliseconds)
-        guard distance > Self.leastCorrection, distance <= self.longestJump else { return nil }
+        guard distance > Self.leastCorrection, distance <= self.jumped else { return nil }
         return CorrectedClock(
             correction: Correction(entryTime: entryTime, time: WallTime(nanoseconds: shown.nanoseconds - distance)),
-            undoneMilliseconds: self.undoneMilliseconds &+ milliseconds, longestJump: self.longestJump - distance)
+            undoneMilliseconds: self.undoneMilliseconds &+ milliseconds, jumped: self.jumped - distance)
     }
 }
 
@@ -76,8 +92,10 @@ package protocol ClockedState: AnyObject {
     /// False until it has applied an entry of `Feature.correctedClocks`. All nodes then know such entries.
     var takesCorrections: Bool { get }
 
-    /// Applies an entry that says that the time has jumped since the one before.
-    func noteJump(to time: WallTime, _ call: inout Call)
+    /// Applies an entry that says that the time has jumped.
+    func noteJump(_ jump: Range<WallTime>, _ call: inout Call)
+    /// Applies an entry that says that the nodes' clocks have stepped back.
+    func noteStepBack(_ call: inout Call)
     /// Applies a correction. It does nothing where `CorrectedClock.setBack` refuses, so a repetition is harmless.
     func setClockBack(to target: WallTime, _ call: inout Call)
 }

@@ -27,11 +27,15 @@ extension CacheMachine: ClockedState {
 
     func deadline(of expiry: UInt64) -> UInt64 { self.timescale.deadline(of: expiry) }
 
-    package func noteJump(to time: WallTime, _ call: inout Call) {
+    package func noteJump(_ jump: Range<WallTime>, _ call: inout Call) {
         // This may be the cache's first entry that has a version, and a checkpoint's clock extends the format of version 7.
         self.hasVersion7State = true
         self.takesCorrections = true
-        self.clock.noteJump(from: self.time, to: min(time, call.time))
+        self.clock.noteJump(jump)
+    }
+
+    package func noteStepBack(_ call: inout Call) {
+        if self.takesCorrections { self.clock.noteStepBack(at: call.time) }
     }
 
     /// All that is over has to be freed first:

@@ -248,7 +248,7 @@ extension Situation {
         let remedy = Answer(
             title: "Check the nodes' clocks",
             detail:
-                "Keys that are given a date expire at the wrong time. A cache follows the nodes' clocks once they have agreed for a minute. It goes back only to undo a jump, and otherwise runs 10% slower until it is right."
+                "Keys that are given a date expire at the wrong time. A cache follows the nodes' clocks once they have agreed for a minute, or for 15 if they were set while the nodes were down. It goes back only to undo a jump, and otherwise runs 10% slower until it is right."
         )
         return [Finding("the clock of \(listed(names)) is \(offset) the nodes' clocks", remedy: remedy)]
     }

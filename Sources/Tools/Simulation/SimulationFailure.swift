@@ -200,6 +200,8 @@ package struct SimulationReport: Sendable {
     /// Changes of leader seen, over all groups.
     package var leaders = 0
     package var restarts = 0
+    /// How far the clock of the cache `default` has been set back.
+    package var undoneMilliseconds: UInt64 = 0
     package var snapshotsInstalled = 0
     package var checkpoints = 0
     package var incidents = 0

@@ -159,7 +159,7 @@ extension World {
             return false
         }
         guard self.access == nil, self.trial == nil, self.archive == nil, self.traps == nil,
-            self.options.reads == .quorum
+            self.options.reads == .quorum, self.schedule.model[.wrongBoot] == 0
         else {
             return false
         }

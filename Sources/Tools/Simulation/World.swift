@@ -231,6 +231,7 @@ package final class World {
         report.leaders = self.invariants.leaderCount
         report.strategyChanges = self.spaceOperator.strategyChanges
         report.recovery = self.healing.recoveredAt - self.healing.healedAt
+        report.undoneMilliseconds = self.faults.clocks.undoneMilliseconds
         report.archive = self.archive?.report
         report.traps = self.traps?.report ?? TrapReport()
         report.hasPassedTrial = self.trial?.isPassed == true

@@ -5,6 +5,8 @@ package struct ClockRules: Sendable {
     /// So far at once, and farther once they have been there for so long.
     package var leap = Nanoseconds.seconds(1)
     package var patience = Nanoseconds.seconds(60)
+    /// A cache goes back to clocks that no leader saw stepping back only once they have agreed for so long.
+    package var patienceWithoutStep = Nanoseconds.seconds(15 * 60)
     /// While it is ahead of them it runs slower by one part of so many.
     package var slowing: UInt64 = 10
 
@@ -31,6 +33,9 @@ struct StateClock {
     private var behindSince: Instant?
     /// Where its latest jump forward ended, as an entry's time. The first reading of a majority is a jump too.
     private(set) var jumpedTo = WallTime(nanoseconds: 0)
+    private(set) var jumpedAt = Instant(nanoseconds: 0)
+    /// A jump whose time this node has given to entries, but that it could not log yet.
+    var owedJump: Range<WallTime>?
     /// A majority's clocks have been read. Until then the time may be that of an old entry, or near zero.
     private(set) var isSet = false
 
@@ -73,6 +78,7 @@ struct StateClock {
         }
         if !self.isSet || reached > own && reached.distance(to: own) > rules.leap {
             self.jumpedTo = self.correction.entryTime(at: reached)
+            self.jumpedAt = now
         }
         self.behindSince = nil
         self.isSet = true

@@ -6,6 +6,7 @@ package import Replication
 package final class PeerWatch: CorePart {
     private static let patienceForStrangers = Nanoseconds.seconds(1)
 
+    let clocks: ClockKeeper
     private let decisions: Decisions
     private let proof: DiskProof
     private let disks: DiskWatch
@@ -20,6 +21,7 @@ package final class PeerWatch: CorePart {
     ) {
         (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
         (self.bulk, self.health) = (bulk, health)
+        self.clocks = ClockKeeper(table)
         self.detector = detector
         self.answersJudgedAt = table.now
         super.init(table)

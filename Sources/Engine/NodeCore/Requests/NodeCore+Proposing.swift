@@ -51,7 +51,7 @@ extension NodeCore {
     /// large entries cost far less than many small ones, and an idle one waits for nothing.
     func proposeQueued(_ group: Group) {
         guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
-            !self.table.awaitsClocks(of: group), !self.table.awaitsCorrection(of: group)
+            !self.table.awaitsClocks(of: group), !self.peerWatch.clocks.awaitsCorrection(of: group)
         else { return }
         for (node, run) in group.sessionsAsked {
             _ = group.replica.propose(
@@ -62,7 +62,7 @@ extension NodeCore {
         group.sessionsAsked.empty()
         if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
             group.wantsTime = false
-            let payload = self.table.correctionDue(in: group).map { ClockChange.correction(to: $0).payload } ?? []
+            let payload = self.peerWatch.clocks.changeDue(in: group)?.payload ?? []
             if case .accepted(let index) = group.replica.propose(
                 .time, payload: payload, wall: self.table.timeOfNextEntry(in: group), now: self.now,
                 into: &group.effects)

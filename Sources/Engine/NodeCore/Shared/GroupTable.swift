@@ -37,7 +37,8 @@ package final class GroupTable {
     /// Kept here, because a shard's state may be made anew while the catalog's is.
     var slots: [GroupID: Range<Int>] = [:]
     var archiveDemand = ArchiveDemand()
-    var clockAgreement = ClockAgreement()
+    /// The catalog's last time before this run, or else this run's first reading of a majority's clocks.
+    var earliestReading: ClockReading?
     var catalogQuestion = CatalogQuestion.none
     /// Of the copies of the catalog that this run has given up. One that is made anew begins at the first version.
     private var earlierVersion: UInt16 = 0
@@ -351,14 +352,7 @@ package final class GroupTable {
         return self.roster.place(ofPeer: node).map { self.roster.peers[$0].clock.reading(at: self.now) } ?? 0
     }
 
-    /// Keys that are over are freed by the next entry: where nobody writes the leader adds one, once there is something to
-    /// free.
-    func considerTime(of group: Group) {
-        self.forgetJump(ofUnused: group)
-        if self.isTimeDue(for: group) || self.correctionDue(in: group) != nil { group.wantsTime = true }
-    }
-
-    /// Those of further spaces fall together, once a second of the wall clock: one sync for all.
+    /// Whether an entry is needed to free keys. Those of further spaces fall together, once a second of the wall clock: one sync for all.
     func isTimeDue(for group: Group) -> Bool {
         guard group.isLeader, group.halt == nil, let next = group.machine.nextChange else { return false }
         let time = self.time(of: group)

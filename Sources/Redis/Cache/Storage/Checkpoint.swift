@@ -167,8 +167,8 @@ package struct CheckpointMalformed: Error, CustomStringConvertible {
 /// field of a hash expires.
 ///
 /// From the first entry of version 10 on, that u32 also has the bit 2, and the header ends with the `CorrectedClock`: u64 the
-/// time of the last correction's entry, u64 the time that it set, u64 milliseconds undone, u64 the longest jump. An expiry with
-/// its top bit set is a date (`Timescale`).
+/// time of the last correction's entry, u64 the time that it set, u64 milliseconds undone, u64 the jumps not undone, and u64
+/// the time of the last reported step back. An expiry with its top bit set is a date (`Timescale`).
 ///
 /// The world does not stop: shards are written one after the other, a block at a time between other work. Of one that
 /// is about to change before its turn the list of records is copied, 8 bytes for each; and records of the checkpoint that

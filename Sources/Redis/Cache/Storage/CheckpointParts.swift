@@ -25,7 +25,8 @@ struct CheckpointHeader {
         CommandCoding.put(clock.correction.entryTime.nanoseconds, into: &out)
         CommandCoding.put(clock.correction.time.nanoseconds, into: &out)
         CommandCoding.put(clock.undoneMilliseconds, into: &out)
-        CommandCoding.put(clock.longestJump, into: &out)
+        CommandCoding.put(clock.jumped, into: &out)
+        CommandCoding.put(clock.steppedBackAt.nanoseconds, into: &out)
     }
 
     /// Nil where it is not whole yet.
@@ -64,17 +65,18 @@ struct CheckpointHeader {
             else { throw CheckpointMalformed(description: "databases that share their keys") }
         }
         if self.hasVersion7State, flags & Self.clockFlag != 0 {
-            guard bytes.count - at >= 32 else { return nil }
+            guard bytes.count - at >= 40 else { return nil }
             let entryTime = WallTime(nanoseconds: take(UInt64.self))
             let time = WallTime(nanoseconds: take(UInt64.self))
             let undone = take(UInt64.self)
-            let longestJump = take(UInt64.self)
+            let jumped = take(UInt64.self)
+            let steppedBackAt = WallTime(nanoseconds: take(UInt64.self))
             guard time <= entryTime, entryTime <= self.time, undone <= FieldExpiries.latest else {
                 throw CheckpointMalformed(description: "a clock that no correction gives")
             }
             self.clock = CorrectedClock(
                 correction: CorrectedClock.Correction(entryTime: entryTime, time: time), undoneMilliseconds: undone,
-                longestJump: longestJump)
+                jumped: jumped, steppedBackAt: steppedBackAt)
         }
         offset = at
     }

@@ -66,6 +66,7 @@ struct ArchiveMoment: ParsableArguments {
         let meant = holder.flatMap { owned.isEmpty || owned.contains($0) ? $0 : nil } ?? own
         var plan = try ReplayPlan(spaces, at: moment, from: archives, for: meant)
         try event?.refine(&plan)
+        if let moment, event == nil { plan.warnOfLeads(at: moment, now: WallTime(nanoseconds: realTime())) }
         return plan
     }
 

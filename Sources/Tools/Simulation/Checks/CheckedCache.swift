@@ -88,7 +88,8 @@ extension CheckedCache: ClockedState {
     var clock: CorrectedClock { self.cache.clock }
     var takesCorrections: Bool { self.cache.takesCorrections }
 
-    func noteJump(to time: WallTime, _ call: inout Call) { self.cache.noteJump(to: time, &call) }
+    func noteJump(_ jump: Range<WallTime>, _ call: inout Call) { self.cache.noteJump(jump, &call) }
+    func noteStepBack(_ call: inout Call) { self.cache.noteStepBack(&call) }
     func setClockBack(to target: WallTime, _ call: inout Call) { self.cache.setClockBack(to: target, &call) }
 }
 

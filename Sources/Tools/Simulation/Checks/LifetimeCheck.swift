@@ -47,12 +47,15 @@ final class LifetimeCheck: WorldPart {
     /// It follows a majority's clocks at once for as much as this, and farther where they stay so for a minute.
     private static let leap = Nanoseconds.seconds(1)
 
-    /// After `wrong-boot`, a leader that has seen the right clocks for over a minute sets the cache's clock back.
+    /// After `wrong-boot`, a leader that has seen the right clocks for over a minute sets the cache's clock back, if the log
+    /// says that they have stepped back.
     private func checkCorrection(at node: SimulatedNode) throws {
         guard let boot = self.world.faults.clocks.wrongBoot, node.core?.inspect(.default)?.role == .leader else {
             return
         }
-        guard self.now > max(boot.upperBound, node.startedAt) + .seconds(61),
+        let cache = node.core?.appliedState(of: .default) as? any ClockedState
+        let hasSteppedBack = cache.map { $0.clock.steppedBackAt.nanoseconds > 0 } ?? false
+        guard hasSteppedBack, self.now > max(boot.upperBound, node.startedAt) + .seconds(61),
             let ahead = node.core?.clockAhead(of: .default), ahead > Nanoseconds.seconds(60)
         else { return self.correctableSince = nil }
         let since = self.correctableSince ?? self.now

@@ -6,10 +6,15 @@ final class ClockFaults: WorldPart {
     /// From the moment at which all machines lose power to that at which their clocks are set right.
     private(set) var wrongBoot: Range<Nanoseconds>?
 
+    var undoneMilliseconds: UInt64 { self.caches.map(\.clock.undoneMilliseconds).max() ?? 0 }
+
+    private var caches: [any ClockedState] {
+        self.nodes.compactMap { $0.core?.appliedState(of: .default) as? any ClockedState }
+    }
+
     /// Hardware clocks in local time do that. It waits until the cache has the version that logs its jumps.
     func injectWrongBoot(_ draw: inout Random) {
-        let caches = self.nodes.compactMap { $0.core?.appliedState(of: .default) as? any ClockedState }
-        guard self.wrongBoot == nil, caches.contains(where: \.takesCorrections) else { return }
+        guard self.wrongBoot == nil, self.caches.contains(where: \.takesCorrections) else { return }
         let distance = .seconds(3600) + draw.below(.seconds(3600))
         let length = .seconds(5) + draw.below(.seconds(5))
         self.wrongBoot = self.now..<self.now + length
