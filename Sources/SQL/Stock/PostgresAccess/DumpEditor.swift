@@ -5,6 +5,7 @@ package struct DumpEditor {
     private let presentSchemas: Set<[UInt8]>
     private let monitoringFunctions: [String]
     private var path = RestorePath()
+    private var constraints = LateConstraints()
 
     /// - Parameter presentSchemas: those that the administrator's extensions have created.
     package init(presentSchemas: [String], monitoringFunctions: [String]) {
@@ -29,8 +30,12 @@ package struct DumpEditor {
         case "COMMENT" where name.starts(with: "EXTENSION ".utf8) || self.isPresentSchema(name): entry.definition = []
         default: break
         }
+        self.constraints.edit(&entry)
         self.path.set(in: &entry)
     }
+
+    /// The statements that have to follow the last entry.
+    package var conclusion: String { self.constraints.conclusion }
 
     private func isPresentSchema(_ object: [UInt8]) -> Bool {
         object.starts(with: "SCHEMA ".utf8)

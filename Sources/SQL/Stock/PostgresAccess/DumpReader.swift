@@ -22,9 +22,14 @@ package struct DumpEntry {
     fileprivate var after: [UInt8] = []
 
     /// Such as `FUNCTION public.total(integer)`.
-    var title: String {
+    package var title: String {
         let parts = [self.isGrantInCatalog ? nil : self.schema, self.name].compactMap { $0 }.filter { !$0.isEmpty }
         return self.kind + " " + parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: ".")
+    }
+
+    package var isUnvalidatedConstraint: Bool {
+        let end = " NOT VALID;\n".utf8
+        return self.kind.hasSuffix("CONSTRAINT") && self.definition?.suffix(end.count).elementsEqual(end) == true
     }
 
     var isGrantInCatalog: Bool { self.kind == "ACL" && self.schema == Array("pg_catalog".utf8) }
@@ -55,6 +60,9 @@ package struct DumpReader {
         static let known: ClosedRange<UInt8> = 14...16
         static let withCompressionByte: UInt8 = 15
         static let withRelationKind: UInt8 = 16
+        static let sectionAfterData = 4
+        /// In place of the position of an entry's data.
+        static let noData: UInt8 = 3
     }
 
     package var input: DumpInput
@@ -68,7 +76,9 @@ package struct DumpReader {
 
     private var minor: UInt8 = 0
     private var offsetBytes = 0
+    private var entryCount = 0
     private var entriesLeft = 0
+    private var highestID = 0
 
     /// - Parameter next: some bytes, or nil at the end.
     package init(reading next: @escaping () throws -> ArraySlice<UInt8>?) throws {
@@ -96,7 +106,8 @@ package struct DumpReader {
         let digits = try self.input.text()?.prefix(while: \.isDigit)
         self.serverVersion = Int(String(decoding: digits ?? [], as: UTF8.self))
         try self.skipTexts(1)  // The version of pg_dump.
-        self.entriesLeft = try self.input.integer()
+        self.entryCount = try self.input.integer()
+        self.entriesLeft = self.entryCount
         self.isKnown = true
     }
 
@@ -106,6 +117,7 @@ package struct DumpReader {
         self.entriesLeft -= 1
         var entry = DumpEntry()
         entry.id = try self.input.integer()
+        self.highestID = max(self.highestID, entry.id)
         entry.hasData = try self.input.integer() != 0
         let before = try self.transcribed { reader in
             let oids = [try reader.input.text(), try reader.input.text()]
@@ -141,6 +153,31 @@ package struct DumpReader {
             entry.after,
         ]
         return Array(parts.joined())
+    }
+
+    /// A `preamble` that announces one entry more: the `closingEntry`.
+    package var extendedPreamble: [UInt8] {
+        guard self.isKnown else { return self.preamble }
+        let count = self.input.encoded(self.entryCount &+ 1)
+        return self.preamble.dropLast(count.count) + count
+    }
+
+    /// An encoded entry that follows all others. `pg_restore` runs its statements after the data, and before the grants.
+    package func closingEntry(running statements: String) -> [UInt8] {
+        guard self.isKnown else { return [] }
+        func texts(_ values: String?...) -> [UInt8] {
+            values.flatMap { value in self.input.encoded(value.map { Array($0.utf8) }) }
+        }
+        var entry = DumpEntry()
+        entry.id = self.highestID &+ 1
+        entry.before =
+            texts("0", "0", "of all tables", "CHECK CONSTRAINT") + self.input.encoded(Format.sectionAfterData)
+        entry.definition = Array(statements.utf8)
+        entry.between = texts("", "", nil, nil, nil)
+        if self.minor >= Format.withRelationKind { entry.between += self.input.encoded(0) }
+        entry.owner = []
+        entry.after = texts("false", nil) + [Format.noData] + [UInt8](repeating: 0, count: self.offsetBytes)
+        return self.encoded(entry)
     }
 
     private mutating func skipTexts(_ count: Int) throws { for _ in 0..<count { _ = try self.input.text() } }

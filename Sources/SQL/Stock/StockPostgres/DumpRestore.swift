@@ -91,11 +91,12 @@ struct DumpRestore {
         try self.tools.run("pg_restore", options, as: Role.restorer) { tool in
             // If it has ended, its own error says why.
             func write(_ bytes: [UInt8]) -> Bool { (try? tool.write(bytes, self.tools.keepWaiting)) != nil }
-            var isReading = write(dump.preamble)
+            var isReading = write(dump.extendedPreamble)
             while isReading, var entry = try dump.nextEntry() {
                 editor.edit(&entry)
                 isReading = write(dump.encoded(entry))
             }
+            isReading = isReading && write(dump.closingEntry(running: editor.conclusion))
             while let bytes = try dump.input.some() { isReading = isReading && write(bytes) }
             shutdown(tool.socket, Int32(SHUT_WR))
         }
