@@ -25,6 +25,16 @@ import Testing
         #expect(uploader.archived.reportedUntil == second(reported))
     }
 
+    @Test mutating func aClosedChainStaysUntilPruningHasPassedItsEnd() {
+        self.uploader.take(self.first, at: second(2))
+        self.uploader.forgetChains(endedBefore: second(3))
+        self.uploader.follow(SourceList([], dropped: [cache]))
+        self.uploader.forgetChains(endedBefore: second(2))
+        #expect(self.uploader.store(at: 100_000)?.index?.chains.map(\.state) == [.dropped])
+        self.uploader.forgetChains(endedBefore: second(3))
+        #expect(self.uploader.store(at: 100_001)?.index?.chains == [])
+    }
+
     @Test func anIdleClusterStoresOnlyHeartbeats() {
         #expect(self.uploader.batch(at: second(4)) == nil)
         #expect(self.uploader.batch(at: second(5))?.stretches == [])

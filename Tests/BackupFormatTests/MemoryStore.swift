@@ -6,6 +6,7 @@ final class MemoryStore: ObjectStore {
     var objects: [Folder: [String: [UInt8]]] = [.backups: [:], .packs: [:], .log: [:], .chunks: [:]]
     /// How many requests each wave had.
     private(set) var waves: [Int] = []
+    private(set) var bytesRead = 0
 
     func put(_ objects: [(name: String, bytes: [UInt8])], in folder: Folder) {
         self.waves.append(objects.count)
@@ -22,7 +23,9 @@ final class MemoryStore: ObjectStore {
     func delete(_ name: String, in folder: Folder) { self.objects[folder]![name] = nil }
 
     func get(_ name: String, in folder: Folder, range: Range<Int>) -> [UInt8]? {
-        self.objects[folder]![name].map { Array($0.dropFirst(range.lowerBound).prefix(range.count)) }
+        let bytes = self.objects[folder]![name].map { Array($0.dropFirst(range.lowerBound).prefix(range.count)) }
+        self.bytesRead += bytes?.count ?? 0
+        return bytes
     }
 }
 

@@ -1,3 +1,4 @@
+import AdminAPI
 import BackupFormat
 import Testing
 
@@ -66,7 +67,9 @@ import Testing
         let id = try self.plain.save { try $0.write([1]) }.id
         try self.plain.remove(HistoryName(series: "a", recoveries: 0), withManual: false, at: 0)
         #expect(try self.plain.backups().isEmpty)
-        try self.plain.confirmPresence(of: id, in: "a")
+        var status = BackupStatus()
+        status.last_written = id
+        try self.plain.confirm(isTargetOf: status, HistoryName(series: "a", recoveries: 0))
     }
 
     @Test func aSiteThatGoesOnAfterARecoveryDoesNotOutrankItsSuccessor() throws {

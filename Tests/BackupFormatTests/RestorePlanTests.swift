@@ -82,6 +82,24 @@ private func live(_ name: String, _ number: Int?, bytes: Int = 0, nodes: [Int] =
         #expect(fits(3, used: 720) && !fits(4, used: 720))
     }
 
+    @Test func anotherCachesKeysAreNoRoom() {
+        var resources = self.node(used: 600)
+        resources.memory_pinned_bytes = 100
+        var pages = live("pages", 17)
+        pages.maxmemory_policy = "allkeys-lru"
+        func room(keys: Int, on node: Int = 1) -> RestoreRoom {
+            pages.keys = keys
+            return RestoreRoom(for: live("a", 16, nodes: [node]), on: [1: resources, 2: resources], beside: [pages])
+        }
+        let need = RestoreRoom.Need(of: saved("a", 16), streamBytes: 300, evicts: true)
+        #expect(room(keys: 5).quota(forShrinking: need, before: 0) == 100)
+        #expect(room(keys: 5, on: 2).quota(forShrinking: need, before: 0) == nil)
+        #expect(room(keys: 0).quota(forShrinking: need, before: 0) == nil)
+        #expect(room(keys: 0).quota(forShrinking: need, before: 100) == 75)
+        #expect(room(keys: 5).fitsInPlace(need, of: live("a", 16, bytes: 200)))
+        #expect(!room(keys: 5).fitsInPlace(need, of: live("a", 16, bytes: 199)))
+    }
+
     @Test func theLiveSpaceMakesRoomOnlyInPlace() {
         let room = RestoreRoom(for: live("a", 16), on: [1: self.node(used: 720, disk: 400)])
         let need = RestoreRoom.Need(of: saved("a", 16), streamBytes: 500, evicts: false)

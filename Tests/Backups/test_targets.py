@@ -211,7 +211,7 @@ def test_a_target_that_lost_its_backups_fails_until_they_return(kintsugi, tmp_pa
     schedule = ["backup", "schedule", target, "--every", "2s", *SMALL]
 
     def is_lost():
-        return "has lost backup" in (kintsugi.status()["last_failure"] or {}).get("error", "")
+        return "has lost its identity" in (kintsugi.status()["last_failure"] or {}).get("error", "")
 
     def next_backup():
         """Returns while the schedule is idle."""
@@ -223,7 +223,7 @@ def test_a_target_that_lost_its_backups_fails_until_they_return(kintsugi, tmp_pa
     next_backup()
     target.rename(away)
     eventually("the failure", is_lost)
-    assert "has lost backup" in kintsugi.refusal("backup", "create", target)
+    assert "has lost its identity" in kintsugi.refusal("backup", "create", target)
     assert not finished(target)
     target.mkdir(exist_ok=True)
     target.rename(tmp_path / "local")

@@ -247,6 +247,18 @@ def test_an_import_commits_synchronously_whatever_the_space_sets(cluster, old_se
     assert space.run("show synchronous_commit") == ["off"]
 
 
+def test_an_import_names_the_constraints_that_old_rows_fail(cluster, old_server, create):
+    schema = """create table a (id int constraint mine check (session_user = 'postgres') constraint low check (id < 9));
+        insert into a values (1); alter table a add constraint known check (id > 1) not valid"""
+    space = create("--copies=1")
+    space.run("drop table t")
+    assert cluster.ask("space", "import", "other", old_database(old_server, "aged", schema))["not_valid"] == [
+        "mine on public.a"
+    ]
+    assert space.run("table a") == [1]
+    assert space.run("select conname from pg_constraint where conrelid = 'a'::regclass and convalidated") == ["low"]
+
+
 def test_an_import_analyzes_and_compares_row_counts(old_server, create, refusal):
     # Loading `orders` adds a row to the other table.
     schema = r"""create table "a ""\log" (id int);
@@ -290,10 +302,12 @@ def test_roles_keep_their_abilities_through_the_move_a_failover_and_a_restore(
         session.execute("create extension file_fdw")
         assert "--extensions" in refusal(*move)
         session.execute("drop extension file_fdw")
-        session.execute("create table late (id int check (session_user = 'postgres')); insert into late values (1)")
+        session.execute("""create table late (id int); insert into late values (1), (2);
+            create function own(id int) returns int immutable return case session_user when 'postgres' then id else 0 end;
+            create unique index on late (own(id))""")
         session.execute("grant hr to web")
-        assert "violates" in refusal(*move)
-        session.execute("drop table late; revoke hr from web")
+        assert "could not create unique index" in refusal(*move)
+        session.execute("drop function own cascade; drop table late; revoke hr from web")
     assert space.run("select tablename from pg_tables where schemaname in ('public', 'payroll')") == []
 
     with old_server("postgres") as session:

@@ -123,8 +123,11 @@ package struct BackupStatus: Codable, Equatable, Sendable {
     /// Of the schedule, until its next success.
     @Nullable package var last_failure: Attempt? = nil
     @Nullable package var next_due: UInt32? = nil
-    /// The latest backup of this schedule, which its target must still hold.
+    /// The latest backup of this schedule.
     package var last_written: String?
+    /// The identity that the schedule's target must have. Nil until a job has adopted the target, and after a node before
+    /// 0.10.0 has stored the status.
+    package var target_id: String?
     /// Of a continuous schedule, once its uploader has reported.
     package var archive: ArchiveStatus?
     /// The last test of the schedule's target: its own replay, or a `backup verify` that was given the cluster.

@@ -183,16 +183,14 @@ package struct Uploader: Sendable {
         return self.gaps
     }
 
-    /// Forgets the closed chains that have none of these bases, and the oldest of too many.
-    package mutating func forgetChains(without bases: [Base]) {
-        let streams = Dictionary(grouping: bases, by: \.stream)
+    /// Forgets the closed chains that pruning has given up, and the oldest of too many. That a chain has no base proves nothing:
+    /// the base may be on its way, or unreadable for now.
+    ///
+    /// - Parameter horizon: by pruning's record, no earlier moment can be restored.
+    package mutating func forgetChains(endedBefore horizon: WallTime) {
         var surplus = self.index.chains.count - self.places.count - Self.maxClosedChains
         self.index.chains.removeAll { chain in
-            guard chain.state != .open else { return false }
-            let hasBase = streams[chain.source.stream]?.contains { $0.starts(chain) } ?? false
-            // Its base may still be on its way.
-            let isRecent = chain.until.nanoseconds + 60 * Self.patience > self.archived.until?.nanoseconds ?? 0
-            guard surplus > 0 || !hasBase && !isRecent else { return false }
+            guard chain.state != .open, surplus > 0 || chain.until < horizon else { return false }
             surplus -= 1
             return true
         }

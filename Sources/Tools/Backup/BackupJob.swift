@@ -17,8 +17,6 @@ package struct BackupJob {
     package var isScheduled = false
     package var isFull = false
     package var selection = SpaceSelection()
-    /// The ID of a scheduled backup that the target must still hold.
-    package var expected: String?
     /// Returns why to stop, or nil. It is also asked while the job waits for the cluster or the target.
     package var cancellation: @Sendable () -> String? = { nil }
     private let cluster: ClusterClient
@@ -72,7 +70,6 @@ package struct BackupJob {
         // A schedule goes on when one of its spaces is dropped.
         if !self.isScheduled { try self.selection.check(against: existing) }
         let repository = try self.openTarget()
-        try self.confirmExpected(in: repository)
         return try BackupWriter.write(
             to: repository, series: self.series, cluster: self.clusterID, owner: self.history, started: started,
             nonce: .random(in: 0 ... .max), isFull: self.isFull
@@ -88,8 +85,6 @@ package struct BackupJob {
                 }
                 try self.saveOrGiveUp(space, to: backup, progress)
             }
-            // The share may have been unmounted just after the first look.
-            try self.confirmExpected(in: repository)
         }
     }
 
@@ -101,10 +96,6 @@ package struct BackupJob {
 
     private func openTarget() throws -> Repository {
         try self.target.open { [cancellation] in cancellation() != nil }
-    }
-
-    private func confirmExpected(in repository: Repository) throws {
-        if let expected { try repository.confirmPresence(of: expected, in: self.history.series) }
     }
 
     private func checkCancellation() throws {
@@ -141,7 +132,7 @@ package struct BackupJob {
             watch.beginAttempt(with: self.cluster.nodes)
             do {
                 return try Impatience.with({ [cancellation] in cancellation() ?? watch.objection() }) {
-                    try backup.add(self.completeDefinition(of: space), progress: advance) {
+                    try backup.add(self.cluster.sized(self.completeDefinition(of: space)), progress: advance) {
                         try self.cluster.contents(of: space).save(to: $0, series: self.series)
                     }
                 }

@@ -91,7 +91,7 @@ package struct BackupScheduler: Sendable {
         guard claimed != nil else { return }
         let (upload, thread) = (Upload(attempt), JoinableThread())
         thread.start(name: "backup") {
-            do { try self.run(schedule, after: claim.last_written, snapshot, upload) } catch {
+            do { try self.run(schedule, snapshot, upload) } catch {
                 self.logger.error(
                     "the scheduled backup failed", metadata: ["target": "\(schedule.target)", "reason": "\(error)"])
                 upload.attempt.withLock { $0.error = String(decoding: "\(error)".utf8.prefix(500), as: UTF8.self) }
@@ -118,13 +118,10 @@ package struct BackupScheduler: Sendable {
         }
     }
 
-    private func run(
-        _ schedule: BackupStatus.Schedule, after previous: String?, _ snapshot: NodeSnapshot, _ upload: Upload
-    ) throws {
+    private func run(_ schedule: BackupStatus.Schedule, _ snapshot: NodeSnapshot, _ upload: Upload) throws {
         let (manifest, prune) =
             try schedule.continuous == true
-            ? self.takeBases(schedule, after: previous, snapshot, upload)
-            : self.backUp(schedule, after: previous, snapshot, upload)
+            ? self.takeBases(schedule, snapshot, upload) : self.backUp(schedule, snapshot, upload)
         upload.attempt.withLock {
             $0.id = manifest.id
             $0.bytes = manifest.bytes
@@ -143,25 +140,26 @@ package struct BackupScheduler: Sendable {
 
     private typealias Outcome = (manifest: Manifest, prune: (RetentionPolicy) throws -> Void)
 
-    private func backUp(
-        _ schedule: BackupStatus.Schedule, after previous: String?, _ snapshot: NodeSnapshot, _ upload: Upload
-    ) throws -> Outcome {
-        let target = try BackupTarget(secrets: snapshot.backups.secrets)
-        var job = try BackupJob(of: ClusterClient(self.view(schedule.tls_ca)), to: target, maxRate: schedule.max_rate)
+    private func backUp(_ schedule: BackupStatus.Schedule, _ snapshot: NodeSnapshot, _ upload: Upload) throws -> Outcome
+    {
+        let cluster = try ClusterClient(self.view(schedule.tls_ca))
+        let target = try BackupTarget(secrets: snapshot.backups.secrets).adopted(for: schedule, by: cluster) {
+            upload.isCancelled.load(ordering: .relaxed)
+        }
+        var job = try BackupJob(of: cluster, to: target, maxRate: schedule.max_rate)
         job.isScheduled = true
         job.selection = SpaceSelection(schedule)
-        job.expected = previous
         job.cancellation = { upload.isCancelled.load(ordering: .relaxed) ? "\(Self.cancellation)" : nil }
         return (try job.run { _, bytes in upload.attempt.withLock { $0.bytes += bytes } }, job.prune)
     }
 
-    private func takeBases(
-        _ schedule: BackupStatus.Schedule, after previous: String?, _ snapshot: NodeSnapshot, _ upload: Upload
-    ) throws -> Outcome {
+    private func takeBases(_ schedule: BackupStatus.Schedule, _ snapshot: NodeSnapshot, _ upload: Upload) throws
+        -> Outcome
+    {
         let context = try ArchiveContext(snapshot, schedule, self.monitor, view: self.view)
         upload.context.withLock { $0 = context }
         guard !upload.isCancelled.load(ordering: .relaxed) else { throw Self.cancellation }
         let job = try BaseJob(context) { bytes in upload.attempt.withLock { $0.bytes += bytes } }
-        return (try job.runRegular(after: previous), job.prune)
+        return (try job.runRegular(), job.prune)
     }
 }

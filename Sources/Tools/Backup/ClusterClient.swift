@@ -94,14 +94,11 @@ package final class ClusterClient {
         return HistoryName(ofCluster: try self.ask(.report, for: NodeReport.self).cluster, status)
     }
 
-    /// With their sizes.
-    func definitions() throws -> [SpaceDefinition] {
-        var definitions = try self.ask(.backup(.spaces), for: [SpaceDefinition].self)
-        let spaces = try self.ask(.space(.list), for: SpaceList.self).spaces
-        for at in definitions.indices {
-            definitions[at].bytes = spaces.first { $0.name == definitions[at].name }?.bytes
-        }
-        return definitions
+    /// With the memory that a cache takes, which its stream does not tell.
+    func sized(_ definition: SpaceDefinition) -> SpaceDefinition {
+        var sized = definition
+        if definition.kind == .cache { sized.bytes = try? self.space(named: definition.name)?.bytes }
+        return sized
     }
 
     func space(named name: String, at node: Node? = nil) throws -> SpaceInfo? {

@@ -46,7 +46,7 @@ package struct RestoreJob {
         if !self.replaces { try self.restoreUsers() }
         for name in plan.leftovers { try restorer.drop(name) }
         var failures: [String] = []
-        for step in plan.steps {
+        for step in plan.steps.withEvictingCachesLast(of: self.sources) {
             let names = step.spaces.map(\.name)
             try progress("restoring \(names[0])", 0)
             do {
@@ -99,9 +99,12 @@ package struct RestoreJob {
     }
 
     private func carryOut(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws {
+        let begun = self.restored + step.spaces.map(\.name)
+        let later = self.sources.filter { $0.need.evicts && !begun.contains($0.name) }.reduce(0) { $0 + $1.need.memory }
         let orders = step.spaces.flatMap { space in
             self.sources.filter { $0.name == space.name }.map {
-                SpaceRestorer.Order(source: $0, definition: space, keepsCredentials: self.keepsCredentials)
+                SpaceRestorer.Order(
+                    source: $0, definition: space, keepsCredentials: self.keepsCredentials, laterMemory: later)
             }
         }
         switch step {

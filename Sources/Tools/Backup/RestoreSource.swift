@@ -85,10 +85,10 @@ package struct RestoreSource {
     }
 
     private mutating func checkBucket(_ reader: SpaceReader) throws {
-        var stream = try BucketStream(reader)
+        var stream = try BucketStream(reader, under: self.prefix)
         var namesBytes = 0
         var hasMatch = self.prefix.isEmpty
-        self.losses = try stream.forEach(under: self.prefix) { entry in
+        self.losses = try stream.forEach { entry in
             if entry.key.starts(with: self.prefix) { hasMatch = true }
             namesBytes += Self.memoryPerName + entry.key.count + (entry.file?.metadata.count ?? 0)
             for offset in stride(from: 0, to: entry.size, by: BucketLoader.smallBytes) {

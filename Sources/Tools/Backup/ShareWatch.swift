@@ -13,6 +13,7 @@ struct ShareWatch {
     func start() {
         let thread = JoinableThread()
         thread.start(name: "backup share") {
+            var seal = RememberedSeal()
             while true {
                 sleep(2)
                 // A share that hangs leaves it unknown.
@@ -21,21 +22,32 @@ struct ShareWatch {
                     self.monitor.host.shares_backups = nil
                 }
                 defer { timeout.cancel() }
-                self.monitor.host.shares_backups = self.monitor.snapshot.flatMap(Self.isShared)
+                self.monitor.host.shares_backups = self.monitor.snapshot.flatMap { Self.isShared($0, &seal) }
             }
         }
         thread.detach()
     }
 
-    private static func isShared(_ snapshot: NodeSnapshot) -> Bool? {
+    /// Deriving a key is slow on purpose.
+    private struct RememberedSeal {
+        private var key: String?
+        private var seal = Seal(key: nil)
+
+        mutating func seal(for key: String?) -> Seal {
+            if key != self.key { self.seal = Seal(key: key) }
+            self.key = key
+            return self.seal
+        }
+    }
+
+    private static func isShared(_ snapshot: NodeSnapshot, _ remembered: inout RememberedSeal) -> Bool? {
         let status = snapshot.backupStatus
         guard let target = try? BackupTarget(secrets: snapshot.backups.secrets), target.isDirectory,
-            let last = status.last_written
+            status.last_written != nil
         else { return nil }
-        // Only names are read, and deriving the key is slow on purpose.
-        let repository = Repository(DirectoryStore(target.location), seal: Seal(key: nil))
-        let series = HistoryName(ofCluster: snapshot.report.cluster, status).series
-        return (try? repository.confirmPresence(of: last, in: series)) != nil
+        let repository = Repository(DirectoryStore(target.location), seal: remembered.seal(for: target.key))
+        let history = HistoryName(ofCluster: snapshot.report.cluster, status)
+        return (try? repository.confirm(isTargetOf: status, history)) != nil
             && [Folder.backups, .packs].allSatisfy { access("\(target.location)/\($0.rawValue)", W_OK) == 0 }
     }
 }

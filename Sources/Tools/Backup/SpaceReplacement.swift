@@ -30,14 +30,14 @@ final class SpaceReplacement {
     /// Adds the spaces, which replace nothing. The temporary name tells each from one that somebody else creates.
     func create() throws {
         defer { try? self.dropTemporaries() }
-        for order in self.orders { try self.create(order) }
+        for order in self.orders { try self.create(order, by: self.restorer.fillWithinRoom) }
     }
 
-    private func create(_ order: SpaceRestorer.Order) throws {
+    private func create(_ order: SpaceRestorer.Order, by fill: (SpaceInfo, SpaceRestorer.Order) throws -> Void) throws {
         guard self.restorer.canSwap else { return try self.restorer.createInPlace(order) }
         var flaw: PartlyRestored?
         let staged = try self.withTemporary(like: order.definition) { staged in
-            do { try self.restorer.fill(staged, order) } catch let error as PartlyRestored { flaw = error }
+            do { try fill(staged, order) } catch let error as PartlyRestored { flaw = error }
             return staged.name
         }
         try self.restorer.swap([staged], into: order.definition.name)
@@ -56,7 +56,7 @@ final class SpaceReplacement {
     private func build(_ order: SpaceRestorer.Order) throws -> String {
         let need = order.source.need
         return try self.withTemporary(like: order.definition) { staged in
-            let room = self.restorer.room(for: staged) { $0.fitsBeside(need) && $0.hasMemoryBeside(need) }
+            let room = try self.restorer.room(for: staged) { $0.fitsBeside(need) && $0.hasMemoryBeside(need) }
             guard room.fitsBeside(need) else { throw NoRoom(description: "the nodes are too full") }
             try self.restorer.fill(staged, order, memory: room.quota)
             return staged.name
@@ -80,7 +80,8 @@ final class SpaceReplacement {
         for order in self.orders { try self.restorer.drop(order.definition.name) }
         var failures: [String] = []
         for order in self.orders {
-            do { try self.create(order) } catch {
+            // The room was checked. With the live space gone, an estimate must no longer stop the restore.
+            do { try self.create(order) { try self.restorer.fill($0, $1) } } catch {
                 failures.append("\(phrase(for: error)). The former '\(order.definition.name)' is deleted already")
             }
         }

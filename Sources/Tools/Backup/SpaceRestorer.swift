@@ -12,6 +12,8 @@ final class SpaceRestorer {
         var definition: SpaceDefinition
         /// The restore is of chosen spaces, so it neither revives nor revokes a credential.
         var keepsCredentials: Bool
+        /// The memory of the caches with an eviction policy that the restore has yet to build.
+        var laterMemory = 0
     }
 
     static let nothingReplaced = "This restore has not replaced it"
@@ -63,14 +65,17 @@ final class SpaceRestorer {
     func fillDefault(_ order: Order, replaces: Bool) throws {
         let name = RestorePlan.defaultSpace
         let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
-        if replaces, try contents.sender.hasKeys(), let live = try self.space(named: name) {
+        let live = try self.space(named: name)
+        let deletes = try replaces && contents.sender.hasKeys()
+        if deletes, let live {
             try self.checkRoom(for: order, placedLike: live, insteadOf: live)
             try self.announceDeletion(of: name, because: "it cannot be swapped")
         }
         try self.cluster.retrying {
             let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
             try contents.sender.makeRoom(in: name, replaces: replaces)
-            try contents.restore(from: self.reader(of: order))
+            if !deletes, let live { return try self.fillLiveCacheWithinRoom(live, order) }
+            self.report(evicted: try contents.restore(from: self.reader(of: order)), from: order)
         }
         let wanted = order.definition.settings
         try self.alter(
@@ -118,9 +123,9 @@ final class SpaceRestorer {
 
     /// Tries once, and compares the result with the backup.
     ///
-    /// - Parameter memory: the most that a cache may take. It then evicts nothing, and throws `NoRoom` instead.
+    /// - Parameter memory: the most that a cache may take. Unless it `shrinks`, it then evicts nothing, and throws `NoRoom`.
     /// - Throws: `PartlyRestored` only after all else is done.
-    func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil) throws {
+    func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil, shrinks: Bool = false) throws {
         let reader = try self.reader(of: order)
         var flaw: PartlyRestored?
         switch space.kind {
@@ -128,11 +133,14 @@ final class SpaceRestorer {
             guard let number = space.number else { throw BackupError("the new cache has no number") }
             var contents = CacheContents(cluster: self.cluster, name: space.name, number: number)
             contents.room = memory
-            try contents.restore(from: reader)
+            contents.shrinks = shrinks
+            self.report(evicted: try contents.restore(from: reader), from: order)
         case .database: try DatabaseContents(cluster: self.cluster, name: space.name).restore(from: reader)
         case .postgres:
             let contents = PostgresContents(cluster: self.cluster, name: space.name)
-            do { try contents.restore(from: reader) } catch let error as PartlyRestored { flaw = error }
+            do { try contents.restore(from: reader, warn: self.warn) } catch let error as PartlyRestored {
+                flaw = error
+            }
         case .files:
             try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source).fill {
                 try self.readLiveKeys(for: order)
@@ -150,6 +158,12 @@ final class SpaceRestorer {
             self.warn("the pg_cron jobs in \(order.definition.name) run again: check cron.job")
         }
         if let flaw { throw flaw }
+    }
+
+    private func report(evicted count: Int, from order: Order) {
+        guard count > 0 else { return }
+        self.warn(
+            "\(order.definition.name) has evicted \(count) of its keys, because the nodes lack the memory for all")
     }
 
     /// Of the bucket that the order replaces, if any. That it does not answer may be the reason for the restore.
@@ -214,14 +228,17 @@ final class SpaceRestorer {
     }
 
     /// Waits for what a recent drop will free, unless there `isEnough` already.
-    func room(for space: SpaceInfo, isEnough: (RestoreRoom) -> Bool) -> RestoreRoom {
+    func room(for space: SpaceInfo, insteadOf live: SpaceInfo? = nil, isEnough: (RestoreRoom) -> Bool) throws
+        -> RestoreRoom
+    {
         self.awaitCatalogs()
+        let others = try self.cluster.ask(.space(.list), for: SpaceList.self).spaces.filter { $0.name != live?.name }
         while true {
             var resources: [Int: NodeReport.Resources] = [:]
             for node in self.cluster.nodes {
                 resources[node.id] = try? self.cluster.askOnce(.report, at: node, for: NodeReport.self).resources
             }
-            let room = RestoreRoom(for: space, on: resources)
+            let room = RestoreRoom(for: space, on: resources, beside: others)
             guard !isEnough(room), let lastDrop, self.cluster.host.now < lastDrop + Self.freeingTime else {
                 return room
             }
@@ -231,7 +248,7 @@ final class SpaceRestorer {
 
     func checkRoom(for order: Order, placedLike space: SpaceInfo, insteadOf live: SpaceInfo?) throws {
         func fits(_ room: RestoreRoom) -> Bool { room.fitsInPlace(order.source.need, of: live) }
-        guard !fits(self.room(for: space, isEnough: fits)) else { return }
+        guard !fits(try self.room(for: space, insteadOf: live, isEnough: fits)) else { return }
         throw BackupError("the nodes lack the memory or the disk space for it, even in place of the live space")
     }
 

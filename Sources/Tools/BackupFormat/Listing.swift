@@ -30,10 +30,17 @@ struct Listing: Equatable {
 
     var lastSequence: UInt32 { (self.names.map(\.id) + self.removals.map(\.id)).max()?.sequence ?? 0 }
 
+    /// Whether it has this scheduled backup, a later one of the series, or the note that `remove` leaves for one of them.
+    func hasTrace(of backup: BackupID, in series: String) -> Bool {
+        let known = self.backups.filter(\.isFinished).map(Removal.init(of:)) + self.removals
+        return known.contains { BackupName.stem(of: $0.series) == series && $0.id >= backup }
+    }
+
     func beingRead(at now: UInt32) -> Set<BackupID> { Set(self.marks.filter { $0.holds(at: now) }.map(\.id)) }
 }
 
-/// `removed.ID.SERIES`, an empty object: a schedule's latest backup was removed on purpose, and so is not lost.
+/// `removed.ID.SERIES`, an empty object: a schedule's latest backup was removed on purpose, and so is not lost. It
+/// matters to a schedule whose target has no identity yet.
 struct Removal: Equatable, CustomStringConvertible {
     var id: BackupID
     var series: String

@@ -11,6 +11,8 @@ package struct PostgresArchive: Equatable {
     /// For each table, by its schema and name: the lines of its `COPY`, which are its rows and a fixed ending.
     private var lines: [[[UInt8]]: Int] = [:]
     private var largeObjectBytes: [Int: Int] = [:]
+    /// Those that are `NOT VALID`, such as `CHECK CONSTRAINT public.bookings in_future`.
+    package private(set) var unvalidatedConstraints: Set<String> = []
 
     /// Reads the stream of a space of kind `postgres`: a `DumpHeader`, then the archive. Nil for an unknown format.
     ///
@@ -23,6 +25,7 @@ package struct PostgresArchive: Equatable {
             var names: [Int: [[UInt8]]] = [:]
             while let entry = try dump.nextEntry() {
                 if entry.hasData { names[entry.id] = [entry.schema ?? [], entry.name ?? []] }
+                if entry.isUnvalidatedConstraint { self.unvalidatedConstraints.insert(entry.title) }
             }
             while try dump.input.hasMore() { try self.readBlock(of: &dump.input, names: names) }
         } catch let error as DumpInput.Malformed {

@@ -11,12 +11,17 @@ package struct RepeatedRecords {
 
     private let reader: SpaceReader
     private var count = 0
-    /// Opened at the first damage.
+    /// Opened when it is first needed.
     private var copy: SpaceReader?
     private var copiedCount = 0
+    private var prefersCopy: Bool
 
-    /// - Parameter reader: at the start of the stream.
-    package init(of reader: SpaceReader) { self.reader = reader }
+    /// - Parameter reader: at the start of the stream. If it is selective, the records come from the copy, which has them
+    ///   side by side. The reader then loads only the contents that are wanted.
+    package init(of reader: SpaceReader) {
+        self.reader = reader
+        self.prefersCopy = reader.isSelective
+    }
 
     /// - Parameter position: of the writer.
     static func write(_ records: [[UInt8]], to writer: SpaceWriter, at position: Int) throws {
@@ -31,14 +36,19 @@ package struct RepeatedRecords {
     package mutating func next() throws -> [UInt8] {
         let start = self.reader.position
         self.count += 1
+        if self.prefersCopy {
+            do {
+                if let record = try self.copiedRecord(replacingThatAt: start) { return record }
+            } catch let damage as BackupError where damage.isDamage {}
+            self.prefersCopy = false
+        }
         do { return try self.reader.record() } catch let damage as BackupError where damage.isDamage {
-            guard let record = try self.copiedRecord() else { throw damage }
-            try self.reader.skip(to: start + SpaceWriter.recordHeaderBytes + record.count)
+            guard let record = try self.copiedRecord(replacingThatAt: start) else { throw damage }
             return record
         }
     }
 
-    private mutating func copiedRecord() throws -> [UInt8]? {
+    private mutating func copiedRecord(replacingThatAt start: Int) throws -> [UInt8]? {
         guard let copy = try self.copy ?? self.openCopy() else { return nil }
         self.copy = copy
         var record: [UInt8] = []
@@ -46,6 +56,7 @@ package struct RepeatedRecords {
             record = try copy.record()
             self.copiedCount += 1
         }
+        try self.reader.skip(to: start + SpaceWriter.recordHeaderBytes + record.count)
         return record.map(~)
     }
 

@@ -109,7 +109,8 @@ extension Repository {
             try self.noteRemoval(of: name, in: listing)
         }
         try self.delete(ids, at: now)
-        try self.deleteBatches(of: history, through: .max)
+        try self.deletePruningRecords(of: history)
+        try self.deleteBatches(of: history, in: 0 ... .max)
         try StoredChunks(of: history, in: self).sweep(before: .max, keptBy: [])
         try self.replaceDamageNotes(self.damageNotes(of: history), by: [], of: history)
     }

@@ -17,17 +17,6 @@ package struct Repository {
 
     func listing() throws -> Listing { try Listing(self.store.list(.backups).keys.sorted()) }
 
-    /// Throws if the target has lost this scheduled backup, as the empty mount point of a share has. A later backup of the series
-    /// stands in for it, and so does the note that `remove` leaves.
-    package func confirmPresence(of id: String, in series: String) throws {
-        guard let expected = BackupID(owning: id + ".") else { return }
-        let listing = try self.listing()
-        let known = listing.backups.filter(\.isFinished).map(Removal.init(of:)) + listing.removals
-        guard !known.contains(where: { BackupName.stem(of: $0.series) == series && $0.id >= expected }) else { return }
-        throw BackupError(
-            "the target has lost backup \(id): mount it again, or run `kintsugi backup schedule` to start anew there")
-    }
-
     /// - Parameter id: nil for the latest finished backup.
     package func find(_ id: String?) throws -> BackupName {
         guard let name = try self.backups().last(where: { id == nil ? $0.isFinished : id == "\($0.id)" }) else {

@@ -4,7 +4,10 @@ package import AdminAPI
 package struct RestoreRoom {
     /// In bytes of the whole space, however it is divided among the nodes.
     package struct Need: Equatable {
-        var memory = 0
+        /// Of a cache, with all its keys.
+        package private(set) var memory = 0
+        /// It is a cache that may shrink to the room.
+        package let evicts: Bool
         var disk: Int
         /// The memory of a bucket's names, which every node has.
         var names: Int
@@ -14,10 +17,11 @@ package struct RestoreRoom {
         ///   - evicts: it is a cache that shrinks to any room.
         package init(of space: SpaceDefinition, streamBytes: Int, evicts: Bool, names: Int = 0) {
             self.names = names
+            self.evicts = evicts
             // A dump has no indexes, and an RDB file is more compact than memory.
             let largest = max(streamBytes, space.bytes ?? 0)
             self.disk = space.kind == .postgres ? largest : streamBytes
-            if space.kind == .cache, !evicts { self.memory = space.bytes ?? streamBytes }
+            if space.kind == .cache { self.memory = space.bytes ?? streamBytes }
         }
     }
 
@@ -33,14 +37,19 @@ package struct RestoreRoom {
     private var idleMemory = Self.unlimited
     private var unpinnedMemory = Self.unlimited
     private var disk = Self.unlimited
+    /// One of the nodes has another cache that would evict keys to make room.
+    package private(set) var endangersKeys = false
 
     /// - Parameters:
     ///   - space: an empty one, placed as the restored one will be.
     ///   - nodes: those that answer.
-    package init(for space: SpaceInfo, on nodes: [Int: NodeReport.Resources]) {
+    ///   - spaces: the cluster's, without one that is dropped first.
+    package init(for space: SpaceInfo, on nodes: [Int: NodeReport.Resources], beside spaces: [SpaceInfo] = []) {
+        let evicting = spaces.filter { $0.name != space.name && $0.evicts && $0.keys != 0 }
         for (node, resources) in nodes {
             let share = Self.share(of: space, on: node)
             guard share > 0 else { continue }
+            if evicting.contains(where: { Self.share(of: $0, on: node) > 0 }) { self.endangersKeys = true }
             let limit = Double(resources.memory_limit_bytes)
             let idle = limit * Self.usableMemory - Double(resources.memory_bytes)
             let unpinned = (limit - Double(resources.memory_pinned_bytes ?? 0)) * Self.usableMemory
@@ -68,13 +77,28 @@ package struct RestoreRoom {
     }
 
     /// By the estimate, which leaves out caches that evict.
-    package func hasMemoryBeside(_ need: Need) -> Bool { need.memory <= self.quota }
+    package func hasMemoryBeside(_ need: Need) -> Bool { need.evicts || need.memory <= self.quota }
+
+    /// For a space that replaces none. A bucket's names may take any memory that no cache would pay for.
+    package func fitsAsNew(_ need: Need) -> Bool {
+        self.endangersKeys ? self.fitsBeside(need) : Double(need.disk) <= self.disk
+    }
+
+    /// The quota under which a cache with a policy is built if it cannot keep all its keys. Nil if only `max-memory` limits it.
+    ///
+    /// - Parameter later: the memory of such caches that the same restore builds afterwards. All shrink alike.
+    package func quota(forShrinking need: Need, before later: Int) -> Int? {
+        guard later > 0 else { return self.endangersKeys ? self.quota : nil }
+        return Int(max(1, self.idleMemory * Double(need.memory) / (Double(need.memory) + Double(later))))
+    }
 
     /// - Parameter live: the space that is dropped first.
     package func fitsInPlace(_ need: Need, of live: SpaceInfo?) -> Bool {
         let size = Double(live?.bytes ?? 0)
-        let pinned = live?.kind == .cache && live?.evicts == false ? size : 0
-        let memory = max(pinned, self.unpinnedMemory + pinned * Self.usableMemory)
-        return Double(need.memory) <= memory && Double(need.disk) <= self.disk + size
+        guard Double(need.disk) <= self.disk + size else { return false }
+        let freed = live?.kind == .cache ? size : 0
+        if self.endangersKeys { return Double(need.memory) <= freed + max(0, self.idleMemory) }
+        let pinned = live?.evicts == false ? freed : 0
+        return need.evicts || Double(need.memory) <= max(pinned, self.unpinnedMemory + pinned * Self.usableMemory)
     }
 }

@@ -14,6 +14,10 @@ package final class SpaceReader {
     private var offset = 0
     /// The requests of the next wave. They double while the caller reads on, so one that wants little loads little.
     private var width = 1
+    /// The pieces that it has read since it last skipped one.
+    private var streak = 0
+    /// The caller skips most of the stream. So it loads no further ahead than the caller has just read.
+    package var isSelective = false
     /// How many bytes were returned or skipped.
     package private(set) var position = 0
 
@@ -33,6 +37,7 @@ package final class SpaceReader {
         self.offset = 0
         self.position = 0
         self.width = 1
+        self.streak = 0
     }
 
     /// A second reader, at the start of the stream.
@@ -84,6 +89,7 @@ package final class SpaceReader {
         self.offset += count
         guard self.offset == self.pieces.first?.range.count else { return }
         self.offset = 0
+        self.streak = self.loaded.isEmpty ? 0 : self.streak + 1
         self.loaded = self.loaded.dropFirst()
         try self.progress(self.pieces.removeFirst().range.count)
     }
@@ -99,7 +105,7 @@ package final class SpaceReader {
     /// The current piece, and some that follow it. Neighbors in a pack share a request.
     private func load() throws -> [Result<[UInt8], BackupError>] {
         var runs: [[Piece]] = []
-        for piece in self.pieces {
+        for piece in self.pieces.prefix(self.isSelective ? self.streak + 1 : .max) {
             if let last = runs.last?.last, last.pack == piece.pack, last.range.upperBound == piece.range.lowerBound {
                 runs[runs.count - 1].append(piece)
             } else {

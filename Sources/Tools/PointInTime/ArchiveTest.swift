@@ -1,7 +1,6 @@
 import Archiving
 package import Backup
 package import BackupFormat
-import ByteText
 import Glibc
 import Platform
 import Replication
@@ -47,7 +46,6 @@ package struct ArchiveTest {
         for spaces in rounds(of: followed.filter { !$0.periods.isEmpty }, bytes: self.bytes) {
             let plan = ReplayPlan(testing: spaces, with: catalog, in: self.archive)
             do {
-                try Self.checkMemory(for: plan)
                 try self.target.whileReading(plan.backups) {
                     let node = try TemporaryNode(
                         plan, for: .test, from: repository, in: Scratch(in: parent), progress: progress)
@@ -75,23 +73,16 @@ package struct ArchiveTest {
         }
     }
 
-    /// The machine may be a node's. A state takes about three times its snapshot's size, unless it lies on the disk.
-    private static func checkMemory(for plan: ReplayPlan) throws(BackupError) {
-        let inMemory = plan.parts.filter { $0.chain.source.kind != .database && !$0.chain.source.stream.isWAL }
-        let needed = 3 * inMemory.reduce(0) { $0 + $1.base.space.bytes }
-        let lines = String(decoding: (try? Files.read("/proc/meminfo", limit: 4096)) ?? [], as: UTF8.self).lines
-        let kilobytes = lines.lazy.compactMap {
-            $0.removing(prefix: "MemAvailable:")?.fields(" ").first.flatMap { Int($0) }
-        }.first
-        guard let kilobytes, kilobytes << 10 < needed else { return }
-        throw BackupError("this machine has too little memory for \(plan.spaces.map(\.name).joined(separator: ", "))")
-    }
-
     /// For the schedule. Another process keeps the memory, and any crash, away from the node. Returns why the test failed.
-    package static func runInChild(secrets: [UInt8], cluster: String, isCancelled: () -> Bool) -> String? {
+    ///
+    /// - Parameter postgresPrograms: the node's setting `postgres.bin`.
+    package static func runInChild(
+        secrets: [UInt8], cluster: String, postgresPrograms: String?, isCancelled: () -> Bool
+    ) -> String? {
         do {
             let arguments = ["backup", "verify", "-", "--replay", "--for-schedule", cluster]
-            let child = try ChildProgram(arguments, input: secrets, outputIn: Scratch.usualParent)
+            let child = try ChildProgram(
+                arguments, input: secrets, postgresPrograms: postgresPrograms, outputIn: Scratch.usualParent)
             let deadline = monotonicNow() + .seconds(20 * 3600)
             while child.isRunning, !isCancelled(), monotonicNow() < deadline { usleep(200_000) }
             guard !child.isRunning else { return "it did not end in time" }

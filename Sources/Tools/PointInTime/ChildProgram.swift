@@ -13,8 +13,11 @@ final class ChildProgram {
     /// Has no name, and takes both output and errors.
     private let output: Int32
 
-    /// - Parameter input: may hold secrets, and has to fit into a pipe.
-    init(_ arguments: [String], input: [UInt8] = [], outputIn directory: String) throws {
+    /// - Parameters:
+    ///   - input: may hold secrets, and has to fit into a pipe.
+    ///   - postgresPrograms: overrides `KINTSUGI_POSTGRES_BIN`.
+    init(_ arguments: [String], input: [UInt8] = [], postgresPrograms: String? = nil, outputIn directory: String) throws
+    {
         let pipe = try Files.pipe()
         defer { for end in [pipe.reading, pipe.writing] { close(end) } }
         guard write(pipe.writing, input, input.count) == input.count else {
@@ -22,7 +25,10 @@ final class ChildProgram {
         }
         // The settings of a node on this machine must not reach it.
         let inherited: [String] = ["PATH", "TMPDIR", "TZ", "KINTSUGI_POSTGRES_BIN"]
-        let environment = inherited.compactMap { name in getenv(name).map { "\(name)=\(String(cString: $0))" } }
+        let given = ["KINTSUGI_POSTGRES_BIN": postgresPrograms].compactMapValues { $0 }
+        let environment = inherited.compactMap { name in
+            (given[name] ?? getenv(name).map { String(cString: $0) }).map { "\(name)=\($0)" }
+        }
         let output = try Files.unnamed(in: directory)
         do {
             self.process = try Subprocess(

@@ -201,15 +201,17 @@ package final class PastCluster {
     }
 
     private func fillChunks(of runs: [BatchWalk.Run], key: HashKey) throws {
-        let buckets = runs.compactMap { run in
-            ((run.replay as? GroupReplay)?.replay.machine as? FilesMachine).map {
-                (source: run.part.chain.source, machine: $0)
+        let buckets = try runs.compactMap { run in
+            let replay = run.replay as? GroupReplay
+            let wanted = try replay?.prepareBucket(keeping: self.plan.prefix)
+            return (replay?.replay.machine as? FilesMachine).map {
+                (source: run.part.chain.source, machine: $0, wanted: wanted)
             }
         }
         guard !buckets.isEmpty else { return }
         var stored = try StoredChunks(of: self.plan.archive.name, in: self.repository)
         let filler = try ChunkFiller(in: self.path + "/chunks", key: key)
-        for (source, machine) in buckets {
+        for (source, machine, wanted) in buckets {
             var lost: [Chunk] = []
             /// Returns those that have no sound copy.
             func fill(_ chunks: [Chunk]) throws -> [Chunk] {
@@ -222,7 +224,7 @@ package final class PastCluster {
             var after: UInt64 = 0
             while after < .max {
                 let page = machine.chunkPage(after: after, limit: Self.chunksPerPage)
-                lacking += try fill(page.named)
+                lacking += try fill(page.named.filter { wanted?.contains($0.name) ?? true })
                 after = page.through
             }
             // A sweep may have moved them to other packs meanwhile.

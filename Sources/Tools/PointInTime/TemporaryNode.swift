@@ -39,6 +39,7 @@ package final class TemporaryNode {
             try scratch.checkRoom()
             try progress(activity, bytes)
         }
+        try plan.checkMemory(for: purpose)
         try scratch.checkRoom(for: plan.parts.reduce(Self.journalBytes) { $0 + $1.base.space.bytes })
         let plan = try EventSearch.aligningShards(of: plan, in: repository, scratch: scratch, progress: progress)
         self.past = try PastCluster(plan, for: purpose, at: self.directory, from: repository, progress: self.progress)

@@ -23,6 +23,7 @@ extension AdminService {
                 status.schedule = current.schedule
                 // A command of an earlier release drops the fields that it does not know.
                 status.archive = status.archive ?? current.archive
+                status.target_id = status.target_id ?? current.target_id
                 status.fenced = current.fenced == true ? true : status.fenced
                 self.store(status, secrets: record.secrets, completion)
             case .schedule(var status, let secrets):

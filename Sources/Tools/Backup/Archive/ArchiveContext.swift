@@ -12,6 +12,8 @@ final class ArchiveContext: Sendable {
     let node: Int
     let host: any JobHost
     private let target: BackupTarget
+    /// The same with its identity, once that is known. The lock lets one thread adopt it for all.
+    private let adopted: Mutex<BackupTarget?>
     private let monitor: NodeMonitor
     private let view: BackupScheduler.View
     private let ended = Atomic(false)
@@ -24,7 +26,9 @@ final class ArchiveContext: Sendable {
         self.name = HistoryName(ofCluster: snapshot.report.cluster, snapshot.backupStatus)
         self.schedule = schedule
         self.node = snapshot.report.status.id
-        self.target = try BackupTarget(secrets: snapshot.backups.secrets)
+        let target = try BackupTarget(secrets: snapshot.backups.secrets)
+        self.target = target
+        self.adopted = Mutex(snapshot.backupStatus.target_id.map(target.bound))
         self.monitor = monitor
         self.view = view
     }
@@ -45,7 +49,18 @@ final class ArchiveContext: Sendable {
 
     func connect() throws -> NodeLinks { try NodeLinks(ClusterClient(self.view(self.schedule.tls_ca), on: self.host)) }
 
-    func openTarget() throws -> Repository { try self.target.open { self.isCancelled } }
+    func openTarget() throws -> Repository {
+        let target = try self.adopted.withLock { adopted in
+            let target =
+                try adopted ?? self.target.adopted(for: self.schedule, by: self.connect().cluster) { self.isCancelled }
+            adopted = target
+            return target
+        }
+        return try target.open { self.isCancelled }
+    }
+
+    /// Whether the target has the marker of a recovery. That counts even if the target is not recognized. False in doubt.
+    func findsFence() -> Bool { (try? self.target.open { self.isCancelled }.isPromoted(self.name)) == true }
 
     /// Returns early if the work is cancelled.
     func pause(_ length: Nanoseconds) {

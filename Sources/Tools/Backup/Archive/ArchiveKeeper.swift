@@ -42,7 +42,8 @@ struct ArchiveKeeper: Sendable {
                 }
                 try archiver?.reportIfDue(status)
                 if status.isVerificationDue(at: self.host.date), let context = archiver?.context {
-                    self.startUnlessRunning(verification, context, secrets: snapshot.backups.secrets)
+                    let target = try BackupTarget(secrets: snapshot.backups.secrets).bound(to: status.target_id)
+                    self.startUnlessRunning(verification, context, secrets: AdminJSON.encode(target))
                 }
             } catch {
                 self.logger.warning("cannot record the archive's progress", metadata: ["reason": "\(error)"])

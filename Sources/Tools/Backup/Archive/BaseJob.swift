@@ -31,8 +31,7 @@ struct BaseJob {
     }
 
     /// Takes a base of every stream. The uploader has to have begun, so that each base lies within its chain.
-    func runRegular(after expected: String?) throws -> Manifest {
-        if let expected { try self.repository.confirmPresence(of: expected, in: self.context.name.series) }
+    func runRegular() throws -> Manifest {
         let deadline = self.context.host.now + .seconds(30)
         while self.context.host.now < deadline, !self.context.isCancelled {
             let archive = self.context.status.archive

@@ -13,6 +13,8 @@ final class ArchiveProgress: Sendable {
         var batch: UInt64?
         /// Nil until they are listed.
         var bases: [Base]?
+        /// By pruning's record, no earlier moment can be restored.
+        var horizon = WallTime(nanoseconds: 0)
         /// Until the next batch is stored.
         var failure: (reason: String, since: UInt64)?
         var baseFailure: String?
@@ -49,21 +51,18 @@ struct BatchUploader {
         self.progress = progress
         self.chunks = chunks
         self.links = try context.connect()
-        self.repository = try context.openTarget()
         self.key = HashKey(try self.links.ask(.founding, at: context.node, for: Founding.self).cluster)
 
         // 1. A recovered node leads before it has applied its log, so its catalog still names the old history.
         // 2. The uploader starts with that name. 3. The node serves, and the old cluster's archive gets a batch.
         guard try self.links.cluster.history() == context.name else { throw BackupScheduler.cancellation }
+        // A site whose history was pruned, or that may no longer write, stores no batch after which it would look.
+        if context.findsFence() { progress.state.withLock { $0.isFenced = true } }
+        self.repository = try context.openTarget()
         let expected = progress.value.batch ?? context.status.archive?.batch
         let end = try self.repository.end(of: context.name, from: expected ?? 0)
-        // A site whose history was pruned, or that may no longer write, stores no batch after which it would look.
-        if (try? self.repository.isPromoted(context.name)) == true { progress.state.withLock { $0.isFenced = true } }
-        if let expected, end == nil {
-            throw BackupError(
-                "the target has lost batch \(expected): mount it again, or run `kintsugi backup schedule` to start anew there"
-            )
-        }
+        // An older copy of the target has its identity too.
+        if let expected, end == nil { throw Repository.loss(of: "batch \(expected)") }
         self.uploader = Uploader(continuing: end?.index ?? ArchiveIndex(), nextNumber: end.map { $0.batch + 1 } ?? 1)
     }
 
@@ -100,7 +99,7 @@ struct BatchUploader {
                 && $0.until.milliseconds + ArchiveStatus.awaitedMilliseconds < self.now.milliseconds
         }
         self.uploader.follow(list) { $0.stream == .system || selection.contains($0.space) }
-        if let bases = self.progress.value.bases { self.uploader.forgetChains(without: bases) }
+        self.uploader.forgetChains(endedBefore: self.progress.value.horizon)
     }
 
     // MARK: Fetching

@@ -73,6 +73,9 @@ struct ExtraBases {
                 known[name] = backup.archive == archive ? backup.parts.map { Base($0.base) } : []
             }
         }
+        if let horizon = try self.repository.horizon(of: archive) {
+            self.progress.state.withLock { $0.horizon = horizon }
+        }
         self.known = known
         self.listed = (latest, monotonicNow())
         self.progress.state.withLock { [known] in $0.bases = Array(known.values.joined()) }

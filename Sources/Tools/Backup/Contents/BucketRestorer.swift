@@ -35,7 +35,7 @@ struct BucketRestorer {
     ///
     /// - Parameter accessKeys: called last. Nil stands for those of the backup.
     func fill(accessKeys: () throws -> Settings?) throws {
-        let stream = try BucketStream(self.reader)
+        let stream = try BucketStream(self.reader, under: self.prefix)
         try self.restore(stream.settings.filter { !$0.name.starts(with: Self.accessKeyPrefix) })
         var loader = BucketLoader(self.bucket, lastNumber: stream.lastNumber)
         try self.forEachEntry { try loader.add($0, from: self.reader) }
@@ -94,8 +94,8 @@ struct BucketRestorer {
 
     private func forEachEntry(_ body: (RestoredEntry) throws -> Void) throws {
         let lost = Set(self.losses.keys)
-        var stream = try BucketStream(self.reader)
-        let found = try stream.forEach(under: self.prefix) { if !lost.contains($0.key) { try body($0) } }
+        var stream = try BucketStream(self.reader, under: self.prefix)
+        let found = try stream.forEach { if !lost.contains($0.key) { try body($0) } }
         if let cause = found.cause, !found.keys.isEmpty || found.endsAfter != self.losses.endsAfter { throw cause }
     }
 

@@ -15,11 +15,15 @@ struct BucketStream {
     let lastNumber: UInt64
     let settings: [(name: [UInt8], value: [UInt8])]
     private let reader: SpaceReader
+    private let prefix: [UInt8]
     private var records: RepeatedRecords
 
     /// Starts the reader again.
-    init(_ reader: SpaceReader) throws {
+    ///
+    /// - Parameter prefix: of the keys that are wanted.
+    init(_ reader: SpaceReader, under prefix: [UInt8]) throws {
         try reader.rewind()
+        reader.isSelective = !prefix.isEmpty
         var records = RepeatedRecords(of: reader)
         guard let lastNumber = UInt64(String(decoding: try records.next(), as: UTF8.self)) else {
             throw BackupError("the bucket's stream is malformed")
@@ -29,13 +33,14 @@ struct BucketStream {
         self.lastNumber = lastNumber
         self.settings = settings
         self.reader = reader
+        self.prefix = prefix
         self.records = records
     }
 
     /// Includes the directories above the prefix, whose modes protect what is in them.
     ///
     /// - Parameter body: may read the entry's contents from the reader.
-    mutating func forEach(under prefix: [UInt8], _ body: (RestoredEntry) throws -> Void) throws -> Losses {
+    mutating func forEach(_ body: (RestoredEntry) throws -> Void) throws -> Losses {
         var losses = Losses()
         var lastKey: [UInt8] = []
         do {
@@ -44,7 +49,7 @@ struct BucketStream {
                 let end = self.reader.position &+ entry.size
                 lastKey = entry.key
                 do {
-                    if entry.key.starts(with: prefix) || entry.isDirectory(above: prefix) { try body(entry) }
+                    if entry.key.starts(with: self.prefix) || entry.isDirectory(above: self.prefix) { try body(entry) }
                 } catch let damage as BackupError where damage.isDamage {
                     losses.keys.append(entry.key)
                     losses.cause = losses.cause ?? damage

@@ -10,6 +10,8 @@ struct CacheContents: SpaceContents {
     let number: Int
     /// The most bytes that a restore may take. It then evicts nothing, and throws `NoRoom` instead.
     var room: Int?
+    /// It evicts its own keys to stay within `room`, if its policy allows that.
+    var shrinks = false
 
     private var addresses: CacheAddresses {
         CacheAddresses(self.cluster.nodes.map { ($0.id, $0.redis) }, access: self.cluster.access)
@@ -45,7 +47,9 @@ struct CacheContents: SpaceContents {
         return settings
     }
 
-    func restore(from reader: SpaceReader) throws {
+    /// Returns how many keys were evicted.
+    @discardableResult
+    func restore(from reader: SpaceReader) throws -> Int {
         let json = String(decoding: try reader.record(), as: UTF8.self)
         guard let settings = AdminJSON.decode([String: String].self, from: json) else {
             throw BackupError("the cache's settings are malformed")
@@ -54,10 +58,11 @@ struct CacheContents: SpaceContents {
         // The quota comes last, since a full cache would not fit under it again.
         var loading = settings
         loading[CacheSetting.quota.rawValue] = "\(self.room.map { max($0, 1) } ?? 0)"
-        if self.room != nil { loading[CacheSetting.policy.rawValue] = "noeviction" }
+        if self.room != nil, !self.shrinks { loading[CacheSetting.policy.rawValue] = "noeviction" }
         try sender.configure(loading)
+        let evicted: Int
         do {
-            _ = try sender.load { body in
+            evicted = try sender.load { body in
                 try reader.rewind()
                 _ = try reader.record()
                 try RedisFile.forEach(reading: reader.next, body)
@@ -68,5 +73,6 @@ struct CacheContents: SpaceContents {
             throw BackupError(error.description)
         }
         try sender.configure(settings)
+        return evicted
     }
 }

@@ -1,4 +1,5 @@
 import BackupFormat
+import ByteText
 import Client
 import PostgresAccess
 
@@ -22,7 +23,7 @@ struct PostgresContents: SpaceContents {
         try self.connect(Self.timeoutMilliseconds.dump).copyOut("DUMP") { try writer.write($0) }
     }
 
-    func restore(from reader: SpaceReader) throws {
+    func restore(from reader: SpaceReader, warn: (String) -> Void) throws {
         var errors: String?
         do {
             try self.send("RESTORE") { try reader.next() }
@@ -30,7 +31,7 @@ struct PostgresContents: SpaceContents {
             errors = error.description
         }
         try reader.rewind()
-        let difference = try self.difference(from: reader)
+        let difference = try self.difference(from: reader, warn: warn)
         if let errors { throw PartlyRestored(cause: [errors, difference].compactMap { $0 }.joined(separator: "; ")) }
         if let difference { throw BackupError(difference) }
     }
@@ -49,12 +50,16 @@ struct PostgresContents: SpaceContents {
     }
 
     /// Dumps the space again. The check has warned of a format that cannot be compared.
-    private func difference(from reader: SpaceReader) throws -> String? {
+    private func difference(from reader: SpaceReader, warn: (String) -> Void) throws -> String? {
         guard let saved = try PostgresArchive(reading: { try reader.next()?[...] }) else { return nil }
         let client = try self.connect(Self.timeoutMilliseconds.dump)
         try client.beginCopyOut("DUMP")
         guard let restored = try PostgresArchive(reading: { try client.nextCopied() }) else {
             throw BackupError("it cannot be compared with the backup, because the format of this pg_dump is unknown")
+        }
+        for constraint in restored.unvalidatedConstraints.subtracting(saved.unvalidatedConstraints).sorted() {
+            warn(
+                "old rows fail the \(constraint.escapedForTerminal()), so it is NOT VALID, and holds for new rows only")
         }
         return saved.difference(from: restored).map { "after the restore, \($0)" }
     }

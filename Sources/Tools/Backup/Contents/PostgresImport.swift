@@ -16,6 +16,8 @@ package struct PostgresImport {
         /// Each is `MEMBER in ROLE`.
         package var omitted_memberships: [String]
         package var skipped: [String]
+        /// The constraints that old rows fail, and that are valid on the old server. Each is `CONSTRAINT on TABLE`.
+        package var not_valid: [String] = []
     }
 
     package struct Failure: Error, CustomStringConvertible {
@@ -48,6 +50,12 @@ package struct PostgresImport {
     /// If the server is a space, this role reads all rows.
     private static let roleQuery = """
         SELECT rolname FROM pg_roles WHERE rolname = '\(Role.operators)' AND pg_has_role(session_user, oid, 'MEMBER')
+        """
+    /// As a JSON array.
+    private static let unvalidatedQuery = """
+        SELECT coalesce(jsonb_agg(format('%I on %s', conname,
+          CASE conrelid WHEN 0 THEN contypid::regtype::text ELSE conrelid::regclass::text END)), '[]')
+        FROM pg_constraint WHERE NOT convalidated AND conislocal
         """
     private static let setup = """
         SET client_encoding = 'UTF8'; SET statement_timeout = 0; SET row_security = off; SET search_path = pg_catalog;
@@ -106,12 +114,24 @@ package struct PostgresImport {
             throw Failure(
                 description: "The import was interrupted: \(error.description). Drop the space, create it, and repeat.")
         }
-        let outcome = Outcome(
+        var outcome = Outcome(
             tables: summary.tables - check.omittedTables, roles: summary.roles.map(\.name),
             superusers: summary.roles.filter(\.superuser).map(\.name),
             omitted_memberships: summary.members.filter(\.isOmitted).map { "\($0.member) in \($0.role)" },
             skipped: check.skipped)
-        return (outcome, self.finish(sourceRole: role))
+        var problems = self.finish(sourceRole: role)
+        do { outcome.not_valid = try self.failedConstraints() } catch {
+            problems.append("it is not known whether all constraints are valid")
+        }
+        return (outcome, problems)
+    }
+
+    private func failedConstraints() throws -> [String] {
+        let space = try self.contents.connect(60_000, forSQL: true)
+        try space.run(Self.setup)
+        let here: [String] = try Self.decoded(Array(space.column(Self.unvalidatedQuery).joined().utf8))
+        let there: [String] = try Self.decoded(self.ask(Self.unvalidatedQuery))
+        return Set(here).subtracting(there).sorted()
     }
 
     private func availableExtensions() throws -> [String] {

@@ -11,6 +11,8 @@ package struct BackupTarget: Codable, Sendable {
     package var location: String
     package var key: String?
     var s3: S3Settings?
+    /// Of a schedule's target. Without it, whatever is at the location is taken for the target.
+    var identity: String?
 
     /// - Parameter environment: has the AWS variables, for S3.
     package init(_ location: String, key: String?, environment: [String: String]) throws(BackupError) {
@@ -38,6 +40,7 @@ package struct BackupTarget: Codable, Sendable {
             if let s3 { try S3Store(s3, isCancelled: isCancelled) } else { DirectoryStore(self.location) }
         let seconds = self.isDirectory ? Self.callSeconds.directory : Self.callSeconds.s3
         let watched = WatchedStore(store, at: self.location, seconds: seconds, isCancelled: isCancelled)
-        return Repository(watched, seal: Seal(key: self.key))
+        let repository = Repository(watched, seal: Seal(key: self.key))
+        return self.identity.map { repository.requiring(identity: $0, isMounted: self.isDirectory) } ?? repository
     }
 }

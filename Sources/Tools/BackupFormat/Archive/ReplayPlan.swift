@@ -36,6 +36,8 @@ package struct ReplayPlan {
     /// The spaces were not chosen by name.
     package let isWhole: Bool
 
+    /// Of a bucket, only the objects whose keys begin so are wanted.
+    package var prefix: [UInt8] = []
     /// The moment is the last before an event, which may reach the shards of a cache at different times.
     package var isBeforeEvent = false
     /// Why the result may not be exactly what was asked for, as phrases.

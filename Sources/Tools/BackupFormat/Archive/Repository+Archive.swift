@@ -194,7 +194,12 @@ extension Repository {
             let first = kept.map(\.bases.firstBatch).min() ?? 0
             // The last index before them stays too.
             let margin = 2 * Uploader.indexDistance
-            if first > margin { try self.deleteBatches(of: archive, through: first - margin - 1) }
+            // A space is restored with the catalog of the same moment.
+            let horizon = kept.flatMap(\.parts).filter { $0.base.stream == .system }.map(\.base.time).min()
+            if first > margin {
+                try self.pruneBatches(
+                    of: archive, through: first - margin - 1, horizon: horizon ?? WallTime(nanoseconds: 0))
+            }
             // A base that is being written counts on the chunks that it has found there.
             if names.allSatisfy(\.isFinished) {
                 try StoredChunks(of: archive, in: self).sweep(before: first, keptBy: kept)
@@ -208,8 +213,8 @@ extension Repository {
         }
     }
 
-    func deleteBatches(of archive: HistoryName, through last: UInt64) throws {
-        try self.forEachPage(of: archive, in: 0...last) { names in
+    func deleteBatches(of archive: HistoryName, in numbers: ClosedRange<UInt64>) throws {
+        try self.forEachPage(of: archive, in: numbers) { names in
             for name in names { try self.store.delete("\(name)", in: .log) }
             return true
         }

@@ -42,12 +42,11 @@ struct BackupCommand: ParsableCommand {
         func perform() throws {
             let (destination, rate) = (try self.location.target(), try self.rate.bytes())
             let cluster = try self.target.backupClient()
-            var job = try BackupJob(of: cluster, to: destination, maxRate: rate)
+            let status = try cluster.ask(.backup(.status), for: BackupStatus.self)
+            var job = try BackupJob(of: cluster, to: destination.confirmed(by: status, of: cluster), maxRate: rate)
             job.isFull = self.full
             job.selection = self.spaces.selection
             job.cancellation = { Interruption.hasCome ? "interrupted" : nil }
-            let status = try cluster.ask(.backup(.status), for: BackupStatus.self)
-            if status.schedule?.target == destination.location { job.expected = status.last_written }
             if destination.isDirectory { self.prepare(destination.location, for: status.schedule) }
             Interruption.deferFirst()
             let manifest = try withBackupProgress { try job.run(progress: $0) }

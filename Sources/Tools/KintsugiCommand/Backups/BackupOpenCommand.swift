@@ -4,6 +4,7 @@ import Backup
 import BackupFormat
 import Glibc
 import PointInTime
+import PostgresAccess
 import Terminal
 
 extension BackupCommand {
@@ -82,6 +83,10 @@ extension BackupCommand {
             case .cache:
                 "redis://default:\(node.password)@\(node.addresses["redis"] ?? "")/\(space.settings.number ?? 0)"
             case .files: "http://\(node.addresses["s3"] ?? "")"
+            // The common owner could not read the tables of users that have roles of their own.
+            case .postgres:
+                "postgresql://\(Role.operators):\(node.password)@\(node.addresses["postgres"] ?? "")/\(space.name)"
+                    + "?options=-crole%3D\(Role.operators)"
             default: "postgresql://default:\(node.password)@\(node.addresses["postgres"] ?? "")/\(space.name)"
             }
         }
@@ -94,7 +99,7 @@ extension BackupCommand {
                     case .files:
                         "AWS_ACCESS_KEY_ID=\(opened.access_key) AWS_SECRET_ACCESS_KEY=\(opened.secret_key) "
                             + "aws --endpoint-url \(space.url) s3 ls s3://\(space.name)"
-                    default: "psql \(space.url)"
+                    default: "psql '\(space.url)'"
                     }
                 return "\(space.name), as of \(space.time):\n  \(command)"
             }

@@ -139,7 +139,8 @@ extension BackupCommand {
             from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient,
             warn: @escaping (String) -> Void
         ) throws -> Summary {
-            let plan = try self.moment.plan(of: self.space, id: self.id, for: cluster.history(), in: repository)
+            var plan = try self.moment.plan(of: self.space, id: self.id, for: cluster.history(), in: repository)
+            plan.prefix = Array((self.prefix ?? "").utf8)
             try self.refuseEarly(plan, in: cluster)
             if self.replace,
                 try cluster.ask(.backup(.status), for: BackupStatus.self).isArchiveFailing(at: realTime() / 1_000_000)

@@ -42,6 +42,7 @@ extension SpaceCommand.Import {
             ("these are no longer superusers", outcome.superusers),
             ("these memberships are left out", outcome.omitted_memberships),
             ("these are skipped", outcome.skipped),
+            ("old rows fail these constraints, so they are NOT VALID, and hold for new rows only", outcome.not_valid),
         ]
         for (what, names) in omissions where !names.isEmpty {
             note("Warning: \(what): \(names.joined(separator: ", ").escapedForTerminal()).")

@@ -203,10 +203,12 @@ struct ServeCommand: AsyncParsableCommand {
         let hosts = AnnouncedHosts(
             redisListen: redis.host, advertised: given?.host, peer: moved.flatMap(HostPort.init)?.host ?? kept?.host)
         let advertised = (host: hosts.host(forListener: redis.host), port: given?.port ?? redis.port)
-        let maxMemory = settings.bytes(.maxMemory) ?? Self.halfOfMemory()
+        // A temporary node must not evict what it is to give back, so its limit is out of reach.
+        let maxMemory = isTemporary ? 2 * MemoryLimit.ofProcess : settings.bytes(.maxMemory) ?? Self.halfOfMemory()
+        let postgresPrograms = settings.text(.postgresBin).map(KeptSettings.anchored)
         let pageCacheBytes = isTemporary ? Self.temporaryPageCacheBytes : nil
         let stock = StockPostgresService(
-            programs: settings.text(.postgresBin).map(KeptSettings.anchored),
+            programs: postgresPrograms,
             address: settings.text(.postgresPeerListen).flatMap(HostPort.init).map { ($0.host, $0.port) },
             runsJobs: !isTemporary)
         let services: [any Service] = [
@@ -250,7 +252,7 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
-        configuration.addBackupScheduler(redis: redis)
+        configuration.addBackupScheduler(redis: redis, postgresPrograms: postgresPrograms)
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

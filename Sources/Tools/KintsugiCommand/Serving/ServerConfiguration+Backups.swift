@@ -12,7 +12,7 @@ extension ServerConfiguration {
     ///
     /// - Parameter redis: where this node listens. Until it serves, its directory has the address of an earlier run, which in
     ///   a recovered copy is that of the original.
-    mutating func addBackupScheduler(redis: HostPort) {
+    mutating func addBackupScheduler(redis: HostPort, postgresPrograms: String?) {
         guard let monitor = self.monitor else { return }
         let (openConsole, directory, password, hasTLS) = (self.onOpen, self.directory, self.password, self.tls != nil)
         self.onOpen = { logger in
@@ -23,7 +23,7 @@ extension ServerConfiguration {
                 view.access = Access(password: password, tls: tls, local: view.access.local)
                 return view
             } verify: {
-                ArchiveTest.runInChild(secrets: $0, cluster: $1, isCancelled: $2)
+                ArchiveTest.runInChild(secrets: $0, cluster: $1, postgresPrograms: postgresPrograms, isCancelled: $2)
             }.start()
         }
     }

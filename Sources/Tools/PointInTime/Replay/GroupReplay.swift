@@ -154,6 +154,17 @@ final class GroupReplay: StreamReplay {
         return true
     }
 
+    /// Opens a bucket that was being deleted, and removes the objects that are not under the prefix.
+    ///
+    /// - Returns: the chunks that the others need, or nil for all that the bucket names.
+    func prepareBucket(keeping prefix: [UInt8]) throws -> Set<ChunkName>? {
+        guard let bucket = self.replay.machine as? FilesMachine else { return nil }
+        let wasClosed = bucket.reopen()
+        let chunks = prefix.isEmpty ? nil : bucket.keepOnly(under: prefix)
+        if wasClosed || chunks != nil { try self.writeSnapshot() }
+        return chunks
+    }
+
     /// Leaves the state on the disk, as a snapshot without a log.
     func finish() throws -> RecoveredGroup {
         if self.stored != self.mark { try self.writeSnapshot() }
