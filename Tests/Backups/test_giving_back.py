@@ -84,13 +84,15 @@ def test_one_folder_is_restored_without_the_others_contents(tmp_path, key, monke
         if is_continuous:
             kintsugi("backup", "schedule", *target, "--continuous")
             archived(kintsugi, "photos")
+            source = ("--at", moment())
+            archived(kintsugi, "photos")
             kintsugi("backup", "unschedule")
         else:
-            kintsugi("backup", "create", *target)
+            source = ("--id", kintsugi("backup", "create", *target)["id"])
         for name in ["7/a", "7/b", "7/small", "8/a"]:
             bucket.s3.delete_object(Bucket="photos", Key=name)
         server.script = count
-        kintsugi("backup", "restore", *target, "--space", "photos", "--prefix", "7/")
+        kintsugi("backup", "restore", *target, *source, "--space", "photos", "--prefix", "7/")
         del photos["8/a"]
         assert bucket.read() == photos
     assert sum(loaded) < 12 * size
@@ -209,7 +211,9 @@ def public_folder():
 @pytest.mark.long
 def test_the_daily_test_uses_the_nodes_postgres(tmp_path, target, public_folder):
     for program in max(Path("/usr/lib/postgresql").glob("*/bin")).iterdir():
-        (public_folder / program.name).write_text(f'#!/bin/sh\npwd -P >> {public_folder}/used\nexec {program} "$@"\n')
+        # A program gets its space's directory as an open file.
+        script = f'#!/bin/sh\nreadlink /proc/$$/fd/* >> {public_folder}/used\nexec {program} "$@"\n'
+        (public_folder / program.name).write_text(script)
         (public_folder / program.name).chmod(0o755)
     (public_folder / "used").touch()
     (public_folder / "used").chmod(0o666)
