@@ -104,7 +104,8 @@ def test_a_lost_site_is_recovered_and_the_old_one_is_fenced(tmp_path, key, vault
         receipt = Command()(*recover, "--accept-loss", "--stopped")
         ends = {end["space"]: seconds(end["time"]) for end in receipt["spaces"]}
         assert sorted(ends) == sorted([*names, "default"])
-        assert (receipt["missing"], receipt["warnings"]) == ([], [])
+        assert receipt["missing"] == []
+        assert all(warning.startswith("to end at one moment") for warning in receipt["warnings"])
         print("seconds lost:", {name: round(fire - end, 1) for name, end in ends.items()})
 
         port = PORT + 21

@@ -51,6 +51,8 @@ def test_nothing_is_lost_and_each_step_can_be_restored(tmp_path, key, strategy):
                 eventually("health", lambda: "\nHealthy" in "\n" + cluster.say("status"))
                 progress(loads, 20)
                 steps.append(([set(load.acknowledged) for load in loads], moment()))
+                if node == NODES[0]:
+                    assert "carts" in kintsugi("backup", "create", tmp_path / "mixed")["other_moment"]
             nodes = cluster.ask("node", "list")
             assert {node["version"] for node in nodes["nodes"]} == {nodes["version"]}
         with mounted(cluster, "new", NODES) as mount:

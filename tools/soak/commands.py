@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from faults import Scene
 from harness.nodes import NODES, Failure, eventually
 from judge import Span
+from moments import MomentCheck
 from stores import KINDS, SPACES, strategy_of
 from writers import Writer, read_all
 
@@ -142,6 +143,7 @@ class Backup(Command):
     def prepare(self) -> None:
         self._target = self._cluster.folder / "backups"
         shutil.rmtree(self._target, ignore_errors=True)
+        self._moments = MomentCheck(self._cluster, self._scene.afterwards)
 
     def jobs(self) -> list[Job]:
         return [Job(list(SPACES), [["backup", "create", self._target]])]
@@ -153,6 +155,13 @@ class Backup(Command):
             self._cluster.run("backup", "verify", str(self._target))
         except subprocess.CalledProcessError as error:
             raise Failure(f"the backups do not verify: {error.output}") from None
+        self._check_moment()
+
+    def _check_moment(self) -> None:
+        """Of one backup that the fault may have met. Restoring them all would take too long."""
+        listed = json.loads(self._cluster.run("backup", "list", str(self._target), "--json"))["backups"]
+        complete = [backup["id"] for backup in listed if backup["state"] == "complete"]
+        self._moments.check_backup([self._target], self._scene.random.choice(complete[:-1] or complete))
 
 
 class Restore(Backup):
@@ -175,6 +184,7 @@ class Restore(Backup):
             self._compare()
         finally:
             eventually("the restored spaces to be dropped", self._drop_copies)
+        self._check_moment()
 
     def _compare(self) -> None:
         spaces = self._cluster.spaces()
@@ -220,6 +230,9 @@ class Rewind(Restore):
         periods = {row["name"]: row["periods"] for row in rows if row["state"] == "archiving" and row["periods"]}
         has_moment = all(space in periods and periods[space][-1]["until_ms"] > moment * 1000 for space in SPACES)
         return {space: len(periods[space]) for space in SPACES} if has_moment else {}
+
+    def _check_moment(self) -> None:
+        self._moments.check_recovery(self._archive)
 
     def _count_gaps(self) -> int:
         return sum(incident["cause"] == "archive gap" for incident in self._ask("incidents")["incidents"])

@@ -19,19 +19,13 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
+from harness import chain
 from harness.network import PASSWORD, RoutedCluster, host, port
 from harness.nodes import NODES
 
 WRITE_SECONDS = 8
 READ_SECONDS = 60
-# The options of `space create`.
-SPACES = {
-    "cache": ["--kind", "cache"],
-    "sharded": ["--shards", "3"],
-    "database": ["--kind", "database"],
-    "stock": ["--kind", "postgres"],
-    "files": ["--kind", "files"],
-}
+SPACES = chain.SPACES
 
 
 def strategy_of(space: str, strategy: str) -> str:

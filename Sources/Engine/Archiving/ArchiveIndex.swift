@@ -11,6 +11,9 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
         case dropped
     }
 
+    /// Added to the state.
+    private static let hasCommonPosition: UInt8 = 0x80
+
     package var source: Source
     package var state = State.open
     /// When it began. That tells it from the stream's other chains.
@@ -18,6 +21,8 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
     package var tip: StreamPosition
     /// It holds every change of an earlier time.
     package var until: WallTime
+    /// All chains of an index that have one have it of the same moment.
+    package var common: CommonPosition?
 
     init(of source: Source, startingWith stretch: Stretch, since: WallTime) {
         self.source = source
@@ -28,18 +33,23 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
 
     package func encode(into out: inout [UInt8]) {
         self.source.encode(into: &out)
-        out.append(self.state.rawValue)
+        out.append(self.state.rawValue | (self.common == nil ? 0 : Self.hasCommonPosition))
         for time in [self.since, self.until] { out.put(time) }
         self.tip.encode(into: &out)
+        self.common?.encode(into: &out)
     }
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         self.source = try Source(&reader)
-        guard let state = State(rawValue: try reader.read(UInt8.self)) else { throw MalformedBytes("a chain's state") }
+        let flags = try reader.read(UInt8.self)
+        guard let state = State(rawValue: flags & ~Self.hasCommonPosition) else {
+            throw MalformedBytes("a chain's state")
+        }
         self.state = state
         self.since = try reader.time()
         self.until = try reader.time()
         self.tip = try StreamPosition(&reader)
+        if flags & Self.hasCommonPosition != 0 { self.common = try CommonPosition(&reader) }
     }
 }
 

@@ -86,13 +86,15 @@ package enum ArchiveRequest: Equatable, Sendable, ArchiveCodable {
     case query(GroupID, [UInt8])
     /// The chunk's bytes.
     case contents(GroupID, ContentsID)
+    /// Backups ask this too.
+    case moment(MomentRequest)
 
     /// An answer's stretches end with the first entry or record that reaches this size.
     package static let replyBytes = 1 << 20
 
     private enum Opcode: UInt8 {
         case founding = 1
-        case sources, stretches, borrow, read, query, contents
+        case sources, stretches, borrow, read, query, contents, moment
     }
 
     package func encode(into out: inout [UInt8]) {
@@ -120,6 +122,9 @@ package enum ArchiveRequest: Equatable, Sendable, ArchiveCodable {
             out.append(Opcode.contents.rawValue)
             out.put(group)
             id.encode(into: &out)
+        case .moment(let request):
+            out.append(Opcode.moment.rawValue)
+            request.encode(into: &out)
         }
     }
 
@@ -132,6 +137,7 @@ package enum ArchiveRequest: Equatable, Sendable, ArchiveCodable {
         case .read: self = .read(loan: try reader.read(UInt64.self))
         case .query: self = .query(try reader.group(), try reader.counted())
         case .contents: self = .contents(try reader.group(), try ContentsID(&reader))
+        case .moment: self = .moment(try MomentRequest(&reader))
         case nil: throw MalformedBytes("an unknown request")
         }
     }

@@ -38,6 +38,7 @@ package struct Uploader: Sendable {
     private var hasChainsChanged = false
     private var gaps: [Chain] = []
     private var round = 0
+    private var moments = PendingMoments()
 
     /// - Parameter nextNumber: greater than that of any batch in the target.
     package init(continuing index: ArchiveIndex, nextNumber: UInt64) {
@@ -138,9 +139,37 @@ package struct Uploader: Sendable {
         guard let at = self.places[stretch.stream] else { return }
         self.index.chains[at].tip = stretch.to
         self.index.chains[at].until = max(self.index.chains[at].until, stretch.until)
+        if stretch.to.index == self.index.chains[at].common?.index {
+            let until = self.index.chains[at].until
+            self.index.chains[at].common?.until = until
+        }
+        self.moments.follow(stretch)
         guard stretch.from != stretch.to else { return }
         self.stretches.append(stretch)
         self.bytes += stretch.body.count
+    }
+
+    // MARK: Common moments
+
+    private var chainsWithClientData: [Chain] {
+        self.index.chains.filter { $0.state == .open && $0.source.hasClientData }
+    }
+
+    /// Those that are to end at one moment.
+    package var streamsOfMoment: [StreamID] { self.chainsWithClientData.map(\.source.stream) }
+
+    /// Each of them ends at its common position.
+    package var endsAtOneMoment: Bool { self.chainsWithClientData.allSatisfy { $0.common?.index == $0.tip.index } }
+
+    /// - Parameter ends: where streams ended at one instant, which is later than all answers so far.
+    package mutating func note(moment ends: [StreamEnd]) {
+        self.moments.add(ends) { [places, index] stream in places[stream].map { index.chains[$0] } }
+    }
+
+    /// Puts the newest moment that the chains have reached into the index.
+    package mutating func recordMoment() {
+        guard let positions = self.moments.takeReached(by: self.chainsWithClientData) else { return }
+        for (stream, at) in self.places { self.index.chains[at].common = positions[stream] }
     }
 
     // MARK: Chains
@@ -166,6 +195,8 @@ package struct Uploader: Sendable {
     private mutating func close(_ stream: StreamID, as state: Chain.State) {
         guard let at = self.places.removeValue(forKey: stream) else { return }
         self.index.chains[at].state = state
+        self.index.chains[at].common = nil
+        self.moments.forget(stream)
         self.waiting[stream] = nil
         self.lackingSince[stream] = nil
         self.hasChainsChanged = true

@@ -69,6 +69,7 @@ final class Runtime {
     var metrics = NodeMetrics()
     var monitoring = Monitoring()
     var reportRelay = ReportRelay()
+    var pinned = PinnedCheckpoints()
     var access: AccessFollower
     var audit = AuditBacklog()
     let peerKeys: PeerKeys
@@ -321,6 +322,7 @@ final class Runtime {
             self.secondBegan = Clock.now
             self.considerTrimming()
             self.checkDirectory()
+            self.sweepPinnedCheckpoints()
             self.flushAudit()
             self.preserveAuthority()
             self.tellServices(.second)

@@ -29,6 +29,12 @@ package protocol SupervisingService: RunningService {
     func amend(_ plan: inout NodeChangePlan, without node: Int, successor: Int?) -> String?
     /// Gives the archive the WAL of the spaces whose primary is here. Completes within two seconds.
     func answer(_ questions: [StreamQuestion], _ completion: @escaping ([StreamAnswer]) -> Void)
+    /// The same for where that WAL ends. Completes within a quarter of a second.
+    func findEnds(of streams: [StreamID], _ completion: @escaping ([StreamEnd]) -> Void)
+    /// Keeps clients' requests from the primaries that are here.
+    func hold(_ hold: WriteHold)
+    /// Returns the streams that were held throughout.
+    func release(_ token: UInt64) -> [StreamID]
     /// Whether this node would relay the space's sessions to a port that it cannot reach. Embedded databases use that port too.
     func cannotRelay(_ space: GroupID) -> Bool
 

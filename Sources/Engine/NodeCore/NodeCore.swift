@@ -126,6 +126,7 @@ package final class NodeCore: CorePart {
     /// Something that takes time was waited for: called every 20 ms; every 40 where nothing else comes in.
     package func tick() {
         self.desk.takeOffPause()
+        self.desk.holds.endOverdue()
         self.peerWatch.superviseAnswers()
         self.disks.superviseSyncs()
         self.contents.superviseContents()

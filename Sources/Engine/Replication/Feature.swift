@@ -83,6 +83,8 @@ package enum Feature: Sendable {
     case waitingLines
     /// A time entry can set a cache's clock back, and an expiry that was given as a date is stored as one.
     case correctedClocks
+    /// Leaders hold writes for a backup's moment, a bucket's snapshot can be a decision, and the archive has common positions.
+    case commonMoments
 
     /// The protocol version that introduced it.
     @inlinable
@@ -104,7 +106,7 @@ package enum Feature: Sendable {
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
-        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks:
+        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments:
             10
         }
     }

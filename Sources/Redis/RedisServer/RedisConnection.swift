@@ -94,7 +94,7 @@ final class RedisConnection: ChannelInboundHandler {
     var usedSpace: GroupID?
     var turnedAwayBy: NIODeadline?
     /// What REPLCONF has said of a copy.
-    var copying = (takesMark: false, isFileOnly: false, shard: Int64?.none)
+    var copying = (takesMark: false, isFileOnly: false, shard: Int64?.none, moment: Int64?.none)
     /// What it listens to; with what it has asked for and not yet got.
     var subscriptions: Set<Subscription> = []
     /// The batch that further subscriptions join. Only while input is processed.

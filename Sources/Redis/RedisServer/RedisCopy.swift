@@ -7,12 +7,15 @@ import Sharding
 /// A space on its way to a client as one file of Redis's. Nobody knows before how long it will be: a mark says what ends it.
 /// Redis sends a replica its data so, and `redis-cli --rdb` takes it.
 package struct RedisCopy: Sendable {
+    /// The token of the backup's hold whose state is wanted. Nil for the present state.
+    let moment: UInt64?
     private let channel: any Channel
     private let mark: [UInt8]
     /// In which the client has to take what it is sent.
     private static let patience = TimeAmount.seconds(60)
 
-    init(_ channel: any Channel) {
+    init(_ channel: any Channel, of moment: UInt64?) {
+        self.moment = moment
         self.channel = channel
         self.mark = (0..<40).map { _ in "0123456789abcdef".utf8.randomElement()! }
     }
@@ -60,6 +63,7 @@ extension RedisConnection {
         for at in stride(from: 1, to: arguments.count - 1, by: 2) {
             if arguments.isWord(at, "capa"), arguments.isWord(at + 1, "eof") { self.copying.takesMark = true }
             if arguments.isWord(at, "shard") { self.copying.shard = integer(arguments[at + 1]) }
+            if arguments.isWord(at, "moment") { self.copying.moment = integer(arguments[at + 1]) }
             if arguments.isWord(at, "rdb-only") { self.copying.isFileOnly = !arguments.isWord(at + 1, "0") }
         }
         self.answer { $0.ok() }
@@ -81,6 +85,6 @@ extension RedisConnection {
         }
         self.flush()
         self.isClosing = true
-        backend.copy(group, to: RedisCopy(context.channel))
+        backend.copy(group, to: RedisCopy(context.channel, of: self.copying.moment.map(UInt64.init(bitPattern:))))
     }
 }

@@ -25,6 +25,7 @@ extension RedisFrontEnd {
         guard self.node.hasCopy(of: space) else {
             return copy.refuse("ERR this node keeps no copy of the space: `kintsugi space list` names those that do")
         }
+        if let token = copy.moment { return self.awaitCheckpoint(of: space, pinnedFor: token, since: .now(), copy) }
         self.node.gateway.read([], in: space) { answer in
             guard case .reply = answer, let index = self.node.appliedIndex(of: space) else {
                 return copy.refuse("NOQUORUM this node cannot tell what was written last")
@@ -38,21 +39,41 @@ extension RedisFrontEnd {
     ) {
         guard copy.isWanted else { return }
         switch self.node.snapshot(of: space, holding: index) {
-        case .ready(let mark): return self.send(space, mark.index, copy)
+        case .ready(let mark):
+            return self.send(space, copy) { self.node.linkSnapshot(of: space, at: mark.index, as: $0, completion: $1) }
         case .gone: return copy.refuse("ERR the space is dropped, or has moved to other nodes")
         case .hindered where NIODeadline.now() - since > .seconds(10):
             return copy.refuse("MISCONF this node's disk takes no snapshot, or the replicas differ: ask another node")
         case .underWay, .hindered: break
         }
-        copy.keepAlive()
-        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
-        // A small snapshot takes milliseconds, and a backup may ask for a thousand.
-        self.context.loop.scheduleTask(in: .milliseconds(NIODeadline.now() - since < .milliseconds(200) ? 5 : 100)) {
-            bound.value.awaitSnapshot(of: space, holding: index, since: since, copy)
+        self.lookAgain(for: copy, since: since) { self.awaitSnapshot(of: space, holding: index, since: since, copy) }
+    }
+
+    private func awaitCheckpoint(of space: GroupID, pinnedFor token: UInt64, since: NIODeadline, _ copy: RedisCopy) {
+        guard copy.isWanted else { return }
+        switch self.node.takeCheckpoint(of: space, pinnedFor: token) {
+        case .ready(let path): self.send(space, copy) { _, start in start(path) }
+        case nil: copy.refuse("ERR this node has no checkpoint of that moment")
+        case .underWay:
+            self.lookAgain(for: copy, since: since) {
+                self.awaitCheckpoint(of: space, pinnedFor: token, since: since, copy)
+            }
         }
     }
 
-    private func send(_ space: GroupID, _ index: LogIndex, _ copy: RedisCopy) {
+    private func lookAgain(for copy: RedisCopy, since: NIODeadline, _ look: @escaping () -> Void) {
+        copy.keepAlive()
+        let bound = NIOLoopBound(look, eventLoop: self.context.loop)
+        // A small snapshot takes milliseconds, and a backup may ask for a thousand.
+        self.context.loop.scheduleTask(in: .milliseconds(NIODeadline.now() - since < .milliseconds(200) ? 5 : 100)) {
+            bound.value()
+        }
+    }
+
+    /// - Parameter link: provides a name of the snapshot's file that this copy may delete.
+    private func send(
+        _ space: GroupID, _ copy: RedisCopy, link: (_ name: String, @escaping @Sendable (String?) -> Void) -> Void
+    ) {
         self.lastCopy += 1
         let number = self.lastCopy
         let thread = JoinableThread()
@@ -63,7 +84,7 @@ extension RedisFrontEnd {
         let expectsExpiringFields = self.groups(of: space).contains {
             $0 != space && self.cache(of: $0)?.hasExpiringFields == true
         }
-        self.node.linkSnapshot(of: space, at: index, as: "copy-\(number)") { path in
+        link("copy-\(number)") { path in
             thread.start(name: "copy") {
                 do {
                     // A newer one may have taken its place just now.

@@ -16,6 +16,8 @@ package struct BackupJob {
     /// It belongs to the cluster's own series, so a new, empty cluster never deletes the backups of the one that it replaces.
     package var isScheduled = false
     package var isFull = false
+    /// Not needed where nobody writes.
+    package var pinsMoment = true
     package var selection = SpaceSelection()
     /// Returns why to stop, or nil. It is also asked while the job waits for the cluster or the target.
     package var cancellation: @Sendable () -> String? = { nil }
@@ -78,13 +80,8 @@ package struct BackupJob {
             for name in self.selection.only where !existing.contains(name) {
                 backup.addMissing(name, reason: "there is no such space")
             }
-            for space in spaces {
-                guard self.selection.contains(space.name) else {
-                    backup.addExcluded(space.name)
-                    continue
-                }
-                try self.saveOrGiveUp(space, to: backup, progress)
-            }
+            for name in existing where !self.selection.contains(name) { backup.addExcluded(name) }
+            try self.save(spaces.filter { self.selection.contains($0.name) }, to: backup, progress)
         }
     }
 
@@ -102,10 +99,30 @@ package struct BackupJob {
         if let reason = self.cancellation() { throw BackupError(reason) }
     }
 
-    private func saveOrGiveUp(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress)
-        throws
-    {
-        do { try self.save(space, to: backup, progress) } catch {
+    private func save(_ spaces: [SpaceDefinition], to backup: BackupWriter, _ report: @escaping BackupProgress) throws {
+        let ordered = BackupMoment.dearestFirst(spaces)
+        let moment = BackupMoment(in: self.cluster, series: self.series)
+        defer { moment.end() }
+        if self.pinsMoment { try moment.take(of: ordered, check: self.checkCancellation) }
+        let progress: BackupProgress = { activity, bytes in
+            moment.renew()
+            try report(activity, bytes)
+        }
+        var pinned: Set<String> = []
+        for space in ordered {
+            try self.saveOrGiveUp(space, to: backup) {
+                if let pin = moment.takePin(of: space), try self.save(space, from: pin, to: backup, progress) {
+                    pinned.insert(space.name)
+                } else {
+                    try self.save(space, to: backup, progress)
+                }
+            }
+        }
+        backup.arrange(as: spaces.map(\.name), pinned: pinned)
+    }
+
+    private func saveOrGiveUp(_ space: SpaceDefinition, to backup: BackupWriter, _ save: () throws -> Void) throws {
+        do { try save() } catch {
             try self.checkCancellation()
             guard !backup.hasTargetFailed else { throw BackupError("saving '\(space.name)': \(error)") }
             guard !self.isDropped(space) else { return }
@@ -114,30 +131,32 @@ package struct BackupJob {
         }
     }
 
+    /// Returns false if the pin is lost, as by a failover.
+    private func save(
+        _ space: SpaceDefinition, from pin: BackupMoment.Pin, to backup: BackupWriter,
+        _ progress: @escaping BackupProgress
+    ) throws -> Bool {
+        do {
+            try self.attempt(space, to: backup, SpaceWatch(space, access: self.cluster.access), progress, pin)
+            return true
+        } catch is ClientError {
+            try self.checkCancellation()
+            self.cluster.refresh()
+            return false
+        }
+    }
+
     /// Tries again after a failover. Leaves out a space that is dropped meanwhile.
     private func save(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress) throws {
         let watch = SpaceWatch(space, access: self.cluster.access)
         var attempts = 0
         while true {
-            var pace = Pace(bytesPerSecond: self.maxRate)
-            var hasRead = false
-            func advance(by bytes: Int) throws {
-                try self.checkCancellation()
-                try progress("saving \(space.name)", bytes)
-                pace.wait(after: bytes)
-                hasRead = true
-                watch.noteProgress()
-            }
-            try progress("saving \(space.name)", 0)
-            watch.beginAttempt(with: self.cluster.nodes)
             do {
-                return try Impatience.with({ [cancellation] in cancellation() ?? watch.objection() }) {
-                    try backup.add(self.cluster.sized(self.completeDefinition(of: space)), progress: advance) {
-                        try self.cluster.contents(of: space).save(to: $0, series: self.series)
-                    }
+                return try self.attempt(space, to: backup, watch, progress) {
+                    try self.cluster.contents(of: space).save(to: $0, series: self.series)
                 }
             } catch let error as ClientError {
-                if hasRead { attempts += 1 }
+                if watch.hasAttemptRead { attempts += 1 }
                 guard attempts < Self.maxAttempts, watch.allowsAnotherAttempt, self.cancellation() == nil else {
                     throw error
                 }
@@ -146,6 +165,24 @@ package struct BackupJob {
                 guard !self.isDropped(space) else { return }
                 guard watch.allowsAnotherAttempt else { throw error }
             }
+        }
+    }
+
+    private func attempt(
+        _ space: SpaceDefinition, to backup: BackupWriter, _ watch: SpaceWatch, _ progress: @escaping BackupProgress,
+        _ write: (SpaceWriter) throws -> Void
+    ) throws {
+        var pace = Pace(bytesPerSecond: self.maxRate)
+        func advance(by bytes: Int) throws {
+            try self.checkCancellation()
+            try progress("saving \(space.name)", bytes)
+            pace.wait(after: bytes)
+            watch.noteProgress()
+        }
+        try progress("saving \(space.name)", 0)
+        watch.beginAttempt(with: self.cluster.nodes)
+        try Impatience.with({ [cancellation] in cancellation() ?? watch.objection() }) {
+            try backup.add(self.cluster.sized(self.completeDefinition(of: space)), progress: advance, write)
         }
     }
 

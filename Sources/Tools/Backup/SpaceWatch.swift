@@ -18,6 +18,7 @@ final class SpaceWatch: Sendable {
 
     private struct State {
         var progressed = monotonicNow()
+        var hasRead = false
         var probed = monotonicNow()
         var nodes: [(id: Int, redis: HostPort)] = []
         /// Stays for the rest of the attempt.
@@ -42,7 +43,14 @@ final class SpaceWatch: Sendable {
         self.state.withLock { $0 = State(progressed: $0.progressed, nodes: nodes) }
     }
 
-    func noteProgress() { self.state.withLock { $0.progressed = monotonicNow() } }
+    func noteProgress() {
+        self.state.withLock {
+            $0.progressed = monotonicNow()
+            $0.hasRead = true
+        }
+    }
+
+    var hasAttemptRead: Bool { self.state.withLock { $0.hasRead } }
 
     var allowsAnotherAttempt: Bool { self.state.withLock { monotonicNow() - $0.progressed < Self.retryWindow } }
 

@@ -128,6 +128,19 @@ package final class BackupWriter {
 
     package func addExcluded(_ name: String) { self.manifest.excluded = (self.manifest.excluded ?? []) + [name] }
 
+    /// After the last space.
+    ///
+    /// - Parameters:
+    ///   - names: the order in which the manifest is to have the spaces.
+    ///   - pinned: those that were saved as of the backup's moment.
+    package func arrange(as names: [String], pinned: Set<String>) {
+        let ranks = Dictionary(zip(names, 0...)) { first, _ in first }
+        self.manifest.spaces.sort { ranks[$0.definition.name, default: 0] < ranks[$1.definition.name, default: 0] }
+        let saved = self.manifest.spaces.map(\.definition)
+        let isSingle = saved.count == 1 && saved[0].settings.shards == nil
+        self.manifest.apart = isSingle ? [] : saved.map(\.name).filter { !pinned.contains($0) }
+    }
+
     func store(_ plain: [UInt8]) throws -> Piece {
         let tag = self.repository.seal.tag(of: plain)
         let (piece, isUsed) = try self.known[tag] ?? (self.append(plain, tag: tag), false)

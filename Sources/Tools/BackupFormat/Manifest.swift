@@ -66,6 +66,8 @@ package struct Manifest: Codable, Sendable {
     package var missing: [Missing]?
     /// The spaces that were left out on request.
     package var excluded: [String]?
+    /// The saved spaces that are not of the backup's moment. Before 0.10.0 it is missing, and each had its own.
+    package var apart: [String]?
     /// Only in format 2.
     package var bases: Bases?
     /// What this backup added to the target.
@@ -94,6 +96,12 @@ package struct Manifest: Codable, Sendable {
     package var shortfall: String? {
         self.gaps.isEmpty ? nil : "backup \(self.id) is incomplete: \(self.gaps.joined(separator: "; "))"
     }
+
+    package static func caveat(ofAnotherMoment names: [String]) -> String {
+        "\(Self.quoted(names)) may be of another moment than the other spaces or shards"
+    }
+
+    static func quoted(_ names: [String]) -> String { names.map { "'\($0)'" }.joined(separator: ", ") }
 
     func space(named name: String) -> Space? { self.spaces.first { $0.definition.name == name } }
 

@@ -147,6 +147,7 @@ package final class TemporaryNode {
         let target = try BackupTarget(self.scratch.path + "/backup", key: nil, environment: [:])
         var job = try BackupJob(of: self.connect(), to: target, maxRate: 0)
         job.selection = SpaceSelection(only: self.definitions.map(\.name))
+        job.pinsMoment = false
         var manifest = try job.run { [progress] activity, bytes in
             try progress(activity.replacing("saving", with: "reading"), bytes)
         }

@@ -51,6 +51,7 @@ struct ArchiveService {
                 return reply(Self.later("there is no such bucket"))
             }
             service.contents(id, of: group, completion: reply)
+        case .moment(let request): MomentService(node: self.node).answer(request, reply)
         }
     }
 

@@ -82,6 +82,21 @@ package struct ArchiveFeed {
         return answers
     }
 
+    /// Of the logs that this node leads.
+    package func ends(of streams: [StreamID]) -> [StreamEnd] {
+        streams.compactMap { stream in
+            guard !stream.isWAL, let group = self.core.table.groups[stream.group], self.leadsBeyondDoubt(group) else {
+                return nil
+            }
+            return StreamEnd(of: stream, index: group.replica.lastIndex, term: group.replica.term)
+        }
+    }
+
+    private func leadsBeyondDoubt(_ group: Group) -> Bool {
+        let decider = group.replica.strategy.isAppointed ? self.core.system : group
+        return self.leads(group) && self.core.table.canDecide(decider) && !self.wasFrozen
+    }
+
     private func leads(_ group: Group) -> Bool { group.isLeader && group.replica.hasCommittedInTerm }
 
     /// Only up to the agreed index: under `primary-backup`, a failover may truncate committed entries.
@@ -140,8 +155,7 @@ package struct ArchiveFeed {
 
     /// A time that no later change falls below. Only a leader can tell.
     private func present(of group: Group, after index: LogIndex) -> WallTime? {
-        let decider = group.replica.strategy.isAppointed ? self.core.system : group
-        guard self.leads(group), self.core.table.canDecide(decider), !self.wasFrozen else { return nil }
+        guard self.leadsBeyondDoubt(group) else { return nil }
         let now = self.core.table.time(of: group).nanoseconds
         let present = WallTime(nanoseconds: now - min(now, Self.idleMargin))
         guard index < group.replica.lastIndex else { return present }

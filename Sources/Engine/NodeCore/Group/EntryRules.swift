@@ -54,6 +54,20 @@ extension SessionTable {
     }
 }
 
+extension SnapshottingState {
+    /// Applies the payload of a decision: u16 version, and a command. False if the version is not known.
+    func decide(by payload: [UInt8], _ call: inout Call, knows: (UInt16) -> Bool) -> Bool {
+        payload.withUnsafeBytes { bytes in
+            var cursor = ByteCursor(bytes)
+            guard let version = cursor.u16() else { return true }
+            guard knows(version) else { return false }
+            call.version = version
+            _ = self.apply(cursor.rest, &call)
+            return true
+        }
+    }
+}
+
 extension EvictingState {
     /// Applies the payload of a decision: u16 version, and the victims. False if the version is not known.
     func evict(by payload: [UInt8], _ call: inout Call, knows: (UInt16) -> Bool) -> Bool {

@@ -123,6 +123,10 @@ package struct LogReplay {
     private mutating func decide(_ payload: [UInt8]) throws {
         self.call.clearReply()
         self.call.budget = .max
+        if let state = self.machine as? any SnapshottingState {
+            guard state.decide(by: payload, &self.call, knows: Self.knows) else { throw Self.tooNew }
+            return
+        }
         guard let state = self.machine as? any EvictingState else {
             return payload.withUnsafeBytes { _ = self.machine.apply($0, &self.call) }
         }

@@ -58,6 +58,8 @@ extension NodeCore {
             self.call.clearReply()
             if let state = group.evicting {
                 guard self.applyEviction(entry, to: state) else { return false }
+            } else if let state = group.machine as? any SnapshottingState {
+                guard state.decide(by: entry.payload, &self.call, knows: self.table.knows) else { return false }
             } else {
                 _ = entry.payload.withUnsafeBytes { group.machine.apply($0, &self.call) }
             }

@@ -11,6 +11,7 @@ package final class ClientDesk: CorePart {
     private let book: IncidentBook
     private let proof: DiskProof
     package let service: ServiceWatch
+    package let holds: WriteHolds
     var admission: AdmissionQueue
     private(set) var clients = ClientRequests()
     private var waits = Waits()
@@ -19,6 +20,7 @@ package final class ClientDesk: CorePart {
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, service: ServiceWatch) {
         (self.book, self.proof, self.service) = (book, proof, service)
+        self.holds = WriteHolds(table)
         self.admission = AdmissionQueue(maxBytes: table.configuration.maxQueuedBytes)
         super.init(table)
     }

@@ -71,7 +71,7 @@ extension NodeCore {
             }
         }
         group.awaitsRoom = false
-        guard !self.disks.hasSmallSet(group) else { return }
+        guard !self.disks.hasSmallSet(group), !self.desk.holds.bars(group) else { return }
         if group.evicts, group.queue.isEmpty { _ = self.memory.makeRoom(in: group) }
         while !group.queue.isEmpty {
             let isIdle =

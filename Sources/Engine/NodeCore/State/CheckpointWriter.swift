@@ -37,7 +37,7 @@ package final class CheckpointWriter: CorePart {
         while let group = self.checkpointQueue.next(now: self.now) {
             guard group.agenda != nil, self.isCheckpointDue(of: group),
                 case .accepted = group.replica.propose(
-                    .checkpoint, payload: group.checkpoint.isNextAwaited ? [1] : [],
+                    .checkpoint, payload: group.checkpoint.isNextAwaited ? Checkpointer.awaitedPayload : [],
                     wall: self.table.timeOfNextEntry(in: group),
                     now: self.now, into: &group.effects)
             else { continue }
@@ -50,7 +50,7 @@ package final class CheckpointWriter: CorePart {
     /// It leads, and enough has happened since the last one.
     private func isCheckpointDue(of group: Group) -> Bool {
         guard group.isLeader, group.replica.hasCommittedInTerm, !group.checkpoint.isProposed,
-            group.checkpoint.running == nil, group.incoming == nil, group.hasState
+            group.checkpoint.running == nil, group.incoming == nil, group.hasState, !self.yieldsToBackup(group)
         else { return false }
         let isDue =
             group.bytesSinceCheckpoint >= self.logDistance(of: group)
@@ -66,6 +66,12 @@ package final class CheckpointWriter: CorePart {
             group.checkpoint.isWanted && self.now - group.checkpoint.lastAt >= self.pauseBeforeWanted(of: group)
         let isLong = self.now - group.checkpoint.lastAt >= self.configuration.comparisonInterval
         return holdsJournal || (isDue && hasNews) || isWanted || isLong
+    }
+
+    private func yieldsToBackup(_ group: Group) -> Bool {
+        self.now < group.checkpoint.reservedUntil && !group.checkpoint.isWanted
+            && group.bytesSinceCheckpoint < 2 * self.logDistance(of: group)
+            && self.journalSince(group) < 2 * self.journalDistance(of: group)
     }
 
     private static let intervalForRoom = Nanoseconds.seconds(5)

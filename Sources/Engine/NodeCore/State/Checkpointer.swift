@@ -12,6 +12,9 @@ struct PendingSnapshot {
 
 /// Snapshots of a group's state: the one being taken, and the newest that is durable.
 struct Checkpointer {
+    /// Of the entry of a checkpoint that somebody outside waits for.
+    static let awaitedPayload: [UInt8] = [1]
+
     /// Being serialised or written.
     private(set) var running: SnapshotMark?
     private(set) var isSerialised = false
@@ -47,6 +50,8 @@ struct Checkpointer {
     var isWanted = false
     /// Somebody outside waits for the next one, who is told so by its entry; and for the one that runs.
     var (isNextAwaited, isAwaited) = (false, false)
+    /// A backup is about to pin the state, so a checkpoint that can wait does not begin before then.
+    var reservedUntil = Instant(nanoseconds: 0)
     /// The newest snapshot that the journal durably names, or 0.
     private(set) var namedIndex: LogIndex = 0
     /// Snapshot files before this index are obsolete, except those that are being sent to peers.

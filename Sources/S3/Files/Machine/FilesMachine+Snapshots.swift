@@ -14,7 +14,9 @@ struct Snapshot {
 /// Files never change, and get their only name when they are made. So a snapshot names a file if that was made before it and lost
 /// its name after it, and nobody has to count or search: who loses a file's name notes the newest snapshot, and with a snapshot go
 /// those that were noted for it or later, up to the next one, unless the one before it is younger than they are.
-extension FilesMachine {
+extension FilesMachine: SnapshottingState {
+    package func commandToSnapshot(as label: String) -> [UInt8] { FilesCommand.snapshot(label: label).encoded }
+
     static let maxSnapshots = 1000
     static let maxLabelLength = 100
     /// Files, and pieces of them, that go with one entry of the log: dropping a snapshot may let go of millions.

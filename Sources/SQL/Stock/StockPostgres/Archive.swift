@@ -9,12 +9,17 @@ import Replication
 /// The primary's end of a backup or restore. It runs `pg_dump` or `pg_restore`, so the client needs neither.
 ///
 /// The client sends the query `DUMP`, `RESTORE` or `IMPORT`, and the archive travels as the data of a `COPY`, after a
-/// `DumpHeader`.
+/// `DumpHeader`. A backup sends `PIN` before its `DUMP`, to choose the dump's moment.
 struct Archive {
     /// In the startup message of such a session.
     static let parameter = "kintsugi.archive"
     /// A client that was suspended must not keep `pg_dump`'s locks. One that waits for its target gives up sooner.
     private static let sendLimit = Nanoseconds.seconds(660)
+    private static let patienceForMoment = Nanoseconds.seconds(60)
+    private static let pieceBytes = 32 << 10
+    /// Uncompressed, so that backups share what has not changed. While `pg_dump` waits for one lock it holds others, and would
+    /// not notice that the backup has ended.
+    private static let dumpOptions = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
     private static let ready = PostgresMessage(kind: "Z", body: [UInt8(ascii: "I")])
 
     let space: PostgresSpace
@@ -29,10 +34,11 @@ struct Archive {
         do {
             switch try self.client.readMessage(self.keepWaiting).body {
             case PostgresMessage.strings(["DUMP"]): try self.dump()
+            case PostgresMessage.strings(["PIN"]): try self.dumpMoment()
             case PostgresMessage.strings(["RESTORE"]): try self.restore(isImport: false)
             case PostgresMessage.strings(["IMPORT"]): try self.restore(isImport: true)
             case PostgresMessage.strings(["BASE"]): try self.copyFiles()
-            default: throw Failure("this session takes only DUMP, RESTORE, IMPORT or BASE")
+            default: throw Failure("this session takes only DUMP, PIN, RESTORE, IMPORT or BASE")
             }
             try self.gate.hold()
             try self.send(PostgresMessage(kind: "C", body: PostgresMessage.strings(["COPY 0"])), Self.ready)
@@ -46,18 +52,41 @@ struct Archive {
         }
     }
 
-    /// Uncompressed, so that backups share what has not changed.
     private func dump() throws {
         try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]))
-        let query = DumpHeader.query(withRoles: self.space.shared.value.view.knowsRoles)
-        let pieces = try AdminSession(self.space.directory.connect(), in: self.space).rows(of: query).map {
-            $0.joined()
-        }
-        for piece in pieces + ["\n"] { try self.send(PostgresMessage(kind: "d", body: Array(piece.utf8))) }
-        // While it waits for one lock it holds others, and would not notice that the backup has ended.
-        let options = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
-        try self.tools.run("pg_dump", options, as: Role.superuser, self.sendOutput)
+        try self.send(self.header(in: AdminSession(self.space.directory.connect(), in: self.space)))
+        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, self.sendOutput)
         try self.send(PostgresMessage(kind: "c", body: []))
+    }
+
+    /// Says when the tables are locked. The `DUMP` that follows is of the instant at which it arrives, and an empty message says
+    /// that this has passed. The locks stay until the client has read all.
+    private func dumpMoment() throws {
+        let listener = try DumpListener(in: self.space.directory)
+        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, port: listener.port) { tool in
+            let keepWaiting = within(Self.patienceForMoment, while: self.keepWaiting)
+            let session = try DumpSession(listener, of: self.space, keepWaiting)
+            try self.send(Self.ready)
+            guard try self.client.readMessage(keepWaiting).body == PostgresMessage.strings(["DUMP"]) else {
+                throw Failure("PIN is followed by DUMP")
+            }
+            try session.takeSnapshot(keepWaiting)
+            try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]), PostgresMessage(kind: "d", body: []))
+            try session.importSnapshot()
+            let header = try self.header(in: session.observer)
+            try session.resume { [gate] in gate.isOpen }
+            // It writes nothing before it has all its locks. If it has failed, its log says why.
+            guard let first = try? tool.read(1, self.keepWaiting) else { return }
+            try session.checkTables()
+            try self.send(header + first)
+            try self.sendOutput(of: tool)
+        }
+        try self.send(PostgresMessage(kind: "c", body: []))
+    }
+
+    private func header(in session: AdminSession) throws -> [UInt8] {
+        let query = DumpHeader.query(withRoles: self.space.shared.value.view.knowsRoles)
+        return Array((try session.rows(of: query).joined().joined() + "\n").utf8)
     }
 
     /// For the query `BASE`. The last message is a `Base` without its chain, and those before it are a tar file without WAL.
@@ -101,6 +130,12 @@ struct Archive {
             // The client reads an error only after its last byte.
             while try next() != nil {}
             throw error
+        }
+    }
+
+    private func send(_ data: [UInt8]) throws {
+        for start in stride(from: 0, to: data.count, by: Self.pieceBytes) {
+            try self.send(PostgresMessage(kind: "d", body: Array(data[start...].prefix(Self.pieceBytes))))
         }
     }
 

@@ -16,14 +16,17 @@ struct ClientTools {
     let keepWaiting: KeepWaiting
 
     /// `body` gets the tool's standard input and output.
-    func run(_ tool: String, _ options: [String], as role: String, _ body: (Wire) throws -> Void) throws {
+    func run(
+        _ tool: String, _ options: [String], as role: String, port: Int = CopyDirectory.serverPort,
+        _ body: (Wire) throws -> Void
+    ) throws {
         let version = self.space.record.specification?.version
         guard let programs = Installation.all(in: self.space.node.programs).first(where: { $0.version == version })
         else {
             throw Failure("\(tool) is missing: \(Installation.advice)")
         }
         let database =
-            "--dbname=host=\(ChildProcess.home)/run port=\(CopyDirectory.serverPort) dbname=\(self.space.name) user=\(role) "
+            "--dbname=host=\(ChildProcess.home)/run port=\(port) dbname=\(self.space.name) user=\(role) "
             + "options='-c default_transaction_read_only=off -c idle_session_timeout=0 -c role=none -c array_nulls=on "
             + "-c synchronous_commit=on'"
         let home = try Files.open(self.space.directory.path, O_RDONLY | O_DIRECTORY)

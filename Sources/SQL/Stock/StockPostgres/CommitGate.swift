@@ -46,6 +46,7 @@ final class CommitGate: Sendable {
     private static let minBacklog: LSN = 256 << 10
 
     let term: Int
+    let requestHolds = RequestHolds()
     private let space: PostgresSpace
     private let inbox: Inbox<GateLoop.Message>
     private let state: Locked<State>
@@ -138,7 +139,7 @@ final class CommitGate: Sendable {
         let filter = SessionFilter(self, self.space)
         var filtered = session
         filtered.onRequest = { bytes in
-            filter.catchUpWithAccounts()
+            filter.awaitPassage()
             // The session may put in statements of its own, which a full disk must not stop.
             try filter.clientSent(&bytes)
             try session.onRequest(&bytes)

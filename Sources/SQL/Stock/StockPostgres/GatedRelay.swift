@@ -33,7 +33,7 @@ final class GatedRelay: @unchecked Sendable {
     /// Since when the server has sent nothing in answer to a request.
     private(set) var askedAt: Instant?
     /// `requests` waits for the connection's own thread.
-    private var awaitsAccounts = false
+    private var awaitsPassage = false
     /// A server that has closed its socket may have sent an error before, which the client is still to get.
     private var serverReads = true
     private var serverWrites = true
@@ -49,7 +49,7 @@ final class GatedRelay: @unchecked Sendable {
         while true {
             self.attention.wait()
             guard !self.isEnded else { return }
-            self.filter?.catchUpWithAccounts()
+            self.filter?.awaitPassage()
             resume()
         }
     }
@@ -79,7 +79,7 @@ final class GatedRelay: @unchecked Sendable {
     }
 
     func resume() throws {
-        self.awaitsAccounts = false
+        self.awaitsPassage = false
         try self.passRequests()
     }
 
@@ -118,13 +118,13 @@ final class GatedRelay: @unchecked Sendable {
 
     // MARK: Requests
 
-    private var takesRequests: Bool { self.serverReads && !self.relay.server.hasUnsent && !self.awaitsAccounts }
+    private var takesRequests: Bool { self.serverReads && !self.relay.server.hasUnsent && !self.awaitsPassage }
 
     private func takeRequests() throws {
         try self.relay.client.receive(into: &self.requests)
         guard !self.requests.isEmpty else { return }
-        guard self.filter?.knowsAccounts == false else { return try self.passRequests() }
-        self.awaitsAccounts = true
+        guard self.filter?.isPassable == false else { return try self.passRequests() }
+        self.awaitsPassage = true
         self.attention.raise()
     }
 

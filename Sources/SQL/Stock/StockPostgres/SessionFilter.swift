@@ -18,10 +18,13 @@ final class SessionFilter {
         self.hints = RefusalHints(allowsRoles: space.record.specification?.rolesRule == true)
     }
 
-    /// If not, a request has to wait for `catchUpWithAccounts`.
-    var knowsAccounts: Bool { self.space.roles.hasCaughtUpWithAccounts(self.space) }
+    /// If not, a request that was just received has to wait for `awaitPassage`.
+    var isPassable: Bool { !self.gate.requestHolds.isHolding && self.space.roles.hasCaughtUpWithAccounts(self.space) }
 
-    func catchUpWithAccounts() { self.space.roles.catchUpWithAccounts(self.space) }
+    func awaitPassage() {
+        self.gate.requestHolds.awaitEnd()
+        self.space.roles.catchUpWithAccounts(self.space)
+    }
 
     func clientSent(_ bytes: inout [UInt8]) throws {
         bytes = try self.growth.clientSent(bytes, isRefusing: self.gate.refusesGrowth)

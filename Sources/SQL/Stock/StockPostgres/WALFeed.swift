@@ -22,6 +22,26 @@ final class WALFeed: @unchecked Sendable {
 
     /// Nil if this node is not the primary, or cannot tell now.
     func answer(_ question: StreamQuestion, of space: PostgresSpace) -> StreamAnswer? {
+        self.withSession(at: space) { gate, sql in
+            guard let after = question.after else {
+                let end = try Self.end(in: sql, term: gate.term)
+                return .stretch(Stretch(of: question.stream, at: end, until: WallTime(nanoseconds: 0)))
+            }
+            return try self.stretch(of: question.stream, after: after, space, gate, sql)
+        }
+    }
+
+    /// The same for how far the WAL is flushed.
+    func flushedEnd(of space: PostgresSpace) -> StreamEnd? {
+        self.withSession(at: space) { gate, sql in
+            let flushed = try Self.position("flush", in: sql)
+            return StreamEnd(of: StreamID(space.group, isWAL: true), index: flushed, term: Term(gate.term))
+        }
+    }
+
+    private func withSession<Answer>(at space: PostgresSpace, _ body: (CommitGate, AdminSession) throws -> Answer)
+        -> Answer?
+    {
         guard let gate = space.shared.value.gate, !self.isBusy.exchange(true, ordering: .acquiring) else { return nil }
         defer { self.isBusy.store(false, ordering: .releasing) }
         do {
@@ -29,11 +49,7 @@ final class WALFeed: @unchecked Sendable {
                 try self.session.flatMap { $0.term == gate.term ? $0.sql : nil }
                 ?? AdminSession(space.directory.connect())
             self.session = (gate.term, sql)
-            guard let after = question.after else {
-                let end = try Self.end(in: sql, term: gate.term)
-                return .stretch(Stretch(of: question.stream, at: end, until: WallTime(nanoseconds: 0)))
-            }
-            let answer = try self.stretch(of: question.stream, after: after, space, gate, sql)
+            let answer = try body(gate, sql)
             // The files may have been another term's meanwhile.
             return gate.isOpen ? answer : nil
         } catch {

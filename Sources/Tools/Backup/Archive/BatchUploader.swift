@@ -74,7 +74,12 @@ struct BatchUploader {
             let began = monotonicNow()
             self.links.refresh(expecting: self.context.nodes.up)
             try self.followSpaces()
+            self.findMoment(mayHold: true)
             try self.fetchAll()
+            self.uploader.recordMoment()
+            // If the clients have paused meanwhile, this batch can end at one moment and lack nothing.
+            if !self.uploader.endsAtOneMoment { self.findMoment(mayHold: false) }
+            self.uploader.recordMoment()
             let isFull = self.uploader.isFull
             let isAwaited = self.isAwaited
             try self.store(isAwaited: isAwaited)
@@ -100,6 +105,13 @@ struct BatchUploader {
         }
         self.uploader.follow(list) { $0.stream == .system || selection.contains($0.space) }
         self.uploader.forgetChains(endedBefore: self.progress.value.horizon)
+    }
+
+    private mutating func findMoment(mayHold: Bool) {
+        var nodes = MomentLinks(to: self.reachableNodes, over: self.links)
+        if let ends = nodes.findMoment(of: self.uploader.streamsOfMoment, mayHold: mayHold) {
+            self.uploader.note(moment: ends)
+        }
     }
 
     // MARK: Fetching

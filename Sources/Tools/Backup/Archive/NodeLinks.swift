@@ -93,7 +93,9 @@ extension ArchiveRequest {
     /// All spaces wait for the requests of a round.
     fileprivate var timeoutMilliseconds: Int {
         switch self {
-        case .founding, .sources, .stretches: 3000
+        case .moment(.hold): 500
+        case .moment(.ends), .moment(.release): 1000
+        case .founding, .sources, .stretches, .moment: 3000
         case .borrow, .read, .query, .contents: 20_000
         }
     }

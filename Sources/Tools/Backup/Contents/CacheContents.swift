@@ -32,6 +32,16 @@ struct CacheContents: SpaceContents {
         try client.copyOut { try writer.write($0) }
     }
 
+    /// - Parameter nodes: the one that has pinned each shard, or the whole cache.
+    func save(to writer: SpaceWriter, pinnedFor token: UInt64, at nodes: [Int]) throws {
+        guard let node = self.cluster.nodes.first(where: { $0.id == nodes.first }) else {
+            throw ClientError(description: "the node that has pinned it does not answer")
+        }
+        let client = try self.addresses.connect(to: node.redis, number: self.number)
+        try writer.write(record: AdminJSON.encode(self.settings(at: node, client)))
+        try self.addresses.copy(self.number, pinnedFor: token, at: nodes) { try writer.write($0) }
+    }
+
     private func settings(at node: ClusterClient.Node, _ client: RedisClient) throws -> [String: String] {
         // A read brings the replica up to date.
         if case .error(let text) = try client.command("DBSIZE") { throw ClientError(description: text) }

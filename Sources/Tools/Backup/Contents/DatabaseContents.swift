@@ -5,6 +5,7 @@ import Client
 struct DatabaseContents: SpaceContents {
     /// Eight pages.
     private static let pieceBytes = 32 << 10
+    private static let timeoutMilliseconds = 60_000
     /// The bytes of the first page that an import changes: the change counter, the schema cookie, and the counter's
     /// copy.
     private static let counters = [24..<28, 40..<44, 92..<96]
@@ -12,17 +13,21 @@ struct DatabaseContents: SpaceContents {
     let cluster: ClusterClient
     let name: String
 
-    private func connect() throws -> PostgresClient {
-        guard let address = try self.cluster.preferred().address(of: "postgres") else {
+    func connect(at node: ClusterClient.Node? = nil) throws -> PostgresClient {
+        guard let address = try (node ?? self.cluster.preferred()).address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
         return try PostgresClient(
             host: address.host, port: address.port, database: self.name, access: self.cluster.access,
-            timeoutMilliseconds: 60_000)
+            timeoutMilliseconds: Self.timeoutMilliseconds)
     }
 
-    func save(to writer: SpaceWriter, series: String) throws {
-        try self.connect().copyOut("COPY kintsugi.pages TO STDOUT") {
+    func save(to writer: SpaceWriter, series: String) throws { try Self.save(through: self.connect(), to: writer) }
+
+    /// Writes what the session sees.
+    static func save(through client: PostgresClient, to writer: SpaceWriter) throws {
+        client.limit(Self.timeoutMilliseconds)
+        try client.copyOut("COPY kintsugi.pages TO STDOUT") {
             try writer.write($0, inPiecesOf: Self.pieceBytes)
         }
     }

@@ -14,7 +14,7 @@ struct PartlyRestored: Error, CustomStringConvertible {
 struct PostgresContents: SpaceContents {
     private static let messageBytes = 60 << 10
     /// A dump may wait for locks, and a restore ends by building all indexes.
-    private static let timeoutMilliseconds = (dump: 600_000, restore: 86_400_000)
+    static let timeoutMilliseconds = (dump: 600_000, restore: 86_400_000)
 
     let cluster: ClusterClient
     let name: String
@@ -64,8 +64,12 @@ struct PostgresContents: SpaceContents {
         return saved.difference(from: restored).map { "after the restore, \($0)" }
     }
 
-    func connect(_ timeout: Int, forSQL: Bool = false, asAdministrator: Bool = false) throws -> PostgresClient {
-        guard let address = try self.cluster.preferred().address(of: "postgres") else {
+    func connect(
+        at node: ClusterClient.Node? = nil, _ timeout: Int, forSQL: Bool = false, asAdministrator: Bool = false
+    )
+        throws -> PostgresClient
+    {
+        guard let address = try (node ?? self.cluster.preferred()).address(of: "postgres") else {
             throw ClientError(description: "the node has no PostgreSQL port")
         }
         var access = self.cluster.access

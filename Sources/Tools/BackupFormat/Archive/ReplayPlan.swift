@@ -153,8 +153,7 @@ package struct ReplayPlan {
     }
 
     /// Considers a part's base and the earlier ones. Returns false if none suits.
-    private mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool
-    {
+    mutating func restart(_ at: Int, fromLastBaseThat suits: (BaseBackup.Part) throws -> Bool) rethrows -> Bool {
         let part = self.parts[at]
         let earlier = self.archive.bases(of: part.chain).filter {
             $0.part.base.time <= part.base.base.time && $0.part.base.position.index <= part.base.base.position.index

@@ -25,6 +25,9 @@ struct ArchiveMoment: ParsableArguments {
 
     var isGiven: Bool { self.at != nil || self.before != nil }
 
+    /// Without a moment the spaces end together. With `--at latest`, each runs to its own end.
+    func align(_ plan: inout ReplayPlan) { if !self.isGiven { plan.endAtOneMoment() } }
+
     func validate() throws {
         guard self.at == nil || self.before == nil else { throw ValidationError("Give either --at or --before.") }
         _ = try self.time()
@@ -67,6 +70,7 @@ struct ArchiveMoment: ParsableArguments {
         var plan = try ReplayPlan(spaces, at: moment, from: archives, for: meant)
         try event?.refine(&plan)
         if let moment, event == nil { plan.warnOfLeads(at: moment, now: WallTime(nanoseconds: realTime())) }
+        self.align(&plan)
         return plan
     }
 

@@ -41,7 +41,7 @@ struct ArchiveRecovery: ParsableArguments {
         let plan =
             try self.moment.isGiven || self.id == nil
             ? self.moment.plan(of: [], id: self.id, for: nil, in: repository)
-            : ReplayPlan([], at: nil, from: StoredArchive.all(in: repository, upTo: self.id))
+            : self.planOfEnd(of: StoredArchive.all(in: repository, upTo: self.id))
         guard self.acceptLoss, self.stopped || self.noFence else {
             throw CommandFailure(
                 code: 1,
@@ -65,6 +65,12 @@ struct ArchiveRecovery: ParsableArguments {
         if let failure = receipt.error { note("kintsugi: \(failure.message)") }
         try site.start(" --node \(receipt.node)", json: json)
         if receipt.error != nil { throw ExitCode(1) }
+    }
+
+    private func planOfEnd(of archives: [StoredArchive]) throws -> ReplayPlan {
+        var plan = try ReplayPlan([], at: nil, from: archives)
+        self.moment.align(&plan)
+        return plan
     }
 
     private func fill(_ directory: String, by plan: ReplayPlan, from target: BackupTarget, _ repository: Repository)
@@ -124,7 +130,7 @@ struct ArchiveRecovery: ParsableArguments {
         let backups =
             try StoredArchive.all(in: repository, upTo: self.id).first { $0.name == found.name }?.backups
             ?? found.backups
-        plan = try ReplayPlan([], at: nil, from: [StoredArchive(backups, through: last, in: repository)])
+        plan = try self.planOfEnd(of: [StoredArchive(backups, through: last, in: repository)])
         return (next, last)
     }
 

@@ -60,6 +60,9 @@ struct BackupCommand: ParsableCommand {
             print(
                 self.target.json
                     ? encoded(summary) : "created \(summary.text), \(size(manifest.newBytes)) new, \(protection)")
+            if let apart = manifest.apart, !apart.isEmpty {
+                note("Warning: \(Manifest.caveat(ofAnotherMoment: apart)).")
+            }
             guard let shortfall = manifest.shortfall else { return }
             note("kintsugi: \(shortfall.escapedForTerminal()).")
             throw ExitCode(1)

@@ -59,6 +59,7 @@ extension BackupCommand {
             // What a backup lacks has come from earlier ones, or was not asked for.
             summary.state = "complete"
             summary.missing = nil
+            summary.other_moment = nil
             summary.warnings = warnings
             var moments = zip(summary.spaces ?? [], summary.as_of ?? []).map {
                 "restored \(self.subject($0)) as of \($1.time)"
@@ -119,6 +120,10 @@ extension BackupCommand {
                 warn(
                     "\(source.space.definition.name) comes from the earlier backup \(source.backup.id) of "
                         + localDate(Int(source.started)))
+            }
+            let apart = sources.map(\.space.definition).filter { choice.manifest.apart?.contains($0.name) == true }
+            if apart.contains(where: { sources.count > 1 || $0.settings.shards != nil }) {
+                warn(Manifest.caveat(ofAnotherMoment: apart.map(\.name)))
             }
             if self.id == nil, self.space.isEmpty {
                 for other in try choice.passedOver(in: repository) {

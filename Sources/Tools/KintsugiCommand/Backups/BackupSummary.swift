@@ -32,6 +32,8 @@ extension BackupCommand {
         var history: String?
         var missing: [Gap]?
         var excluded: [String]?
+        /// The spaces that are not of its moment. Missing for a base, and for a backup of an earlier release.
+        var other_moment: [String]?
         /// It holds the bases of a continuous archive.
         var base: Bool?
         /// Of a restore from an archive.
@@ -49,6 +51,7 @@ extension BackupCommand.Summary {
             users: manifest.users?.users ?? 0, bytes: manifest.bytes, new_bytes: manifest.newBytes)
         self.cluster = manifest.cluster
         self.excluded = manifest.excluded
+        self.other_moment = manifest.apart
         self.base = manifest.bases == nil ? nil : true
         guard !manifest.gaps.isEmpty else { return }
         self.missing =
@@ -86,6 +89,9 @@ extension BackupCommand.Summary {
         var remarks = [self.history ?? "unknown"]
         if self.base == true { remarks.append("base") }
         if let missing { remarks.append("INCOMPLETE: \(missing.map(\.space).joined(separator: ", "))") }
+        if let apart = self.other_moment, !apart.isEmpty {
+            remarks.append("of another moment: \(apart.joined(separator: ", "))")
+        }
         if let excluded { remarks.append("without \(excluded.joined(separator: ", "))") }
         return remarks.joined(separator: "  ").escapedForTerminal()
     }

@@ -36,7 +36,7 @@ struct BatchWalk {
 
         /// False if the archive is damaged on the way.
         var isComplete: Bool {
-            if let stop = self.part.stop { return self.hasStopped || self.replay.position.index + 1 == stop }
+            if let stop = self.part.stop { return self.hasStopped || self.replay.position.index + 1 >= stop }
             return self.part.limit.map { self.reached >= $0 }
                 ?? (self.replay.position.index >= self.part.chain.tip.index)
         }
@@ -133,6 +133,7 @@ struct BatchWalk {
             self.runs[at].isOver = true
             self.runs[at].hasStopped = true
         } else {
+            if !isWithinLimit { self.runs[at].hasStopped = true }
             self.advance(at, to: run.replay.position == stretch.to ? stretch.until : run.replay.time)
         }
     }

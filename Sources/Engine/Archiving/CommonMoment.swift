@@ -1,0 +1,105 @@
+package import Formats
+package import Replication
+
+/// Where a chain was at the last moment that the archive has of all its streams.
+package struct CommonPosition: Equatable, Sendable, ArchiveCodable {
+    /// Changes up to this index, or commits that end up to this place in the WAL, belong to the moment.
+    package var index: UInt64
+    /// All changes of an earlier time belong to it.
+    package var until: WallTime
+
+    package init(index: UInt64, until: WallTime) {
+        self.index = index
+        self.until = until
+    }
+
+    package func encode(into out: inout [UInt8]) {
+        out.append(littleEndian: self.index)
+        out.put(self.until)
+    }
+
+    package init(_ reader: inout ByteReader) throws(MalformedBytes) {
+        self.init(index: try reader.read(UInt64.self), until: try reader.time())
+    }
+}
+
+extension Source {
+    /// Not so the catalog, or the log of a supervised space, which only says who its primary is.
+    package var hasClientData: Bool { self.kind != nil && self.stream.isWAL == (self.kind == .postgres) }
+}
+
+/// The moments that the uploader has found, until the archive has reached them.
+struct PendingMoments: Sendable {
+    /// A stream that is further behind the others does not hold them back.
+    static let maxLag = Nanoseconds.seconds(10)
+    private static let maxCount = 64
+
+    private struct Place {
+        var position: CommonPosition
+        let term: Term
+    }
+
+    /// Oldest first.
+    private var moments: [[StreamID: Place]] = []
+
+    /// - Parameter chain: gives a stream's open chain.
+    mutating func add(_ ends: [StreamEnd], chain: (StreamID) -> Chain?) {
+        var moment: [StreamID: Place] = [:]
+        for end in ends {
+            // A leader that has less than the archive has been replaced.
+            guard let chain = chain(end.stream), chain.tip.index <= end.index else { continue }
+            moment[end.stream] = Place(position: CommonPosition(index: end.index, until: chain.until), term: end.term)
+        }
+        self.moments = self.moments.suffix(Self.maxCount - 1) + [moment]
+    }
+
+    /// A failover may have put other changes at the place that a moment names. The stream then has no part in it.
+    mutating func follow(_ stretch: Stretch) {
+        for at in self.moments.indices {
+            guard var place = self.moments[at][stretch.stream] else { continue }
+            let index = place.position.index
+            if stretch.to.index <= index { place.position.until = max(place.position.until, stretch.until) }
+            let isReached = stretch.from.index < index && index <= stretch.to.index
+            self.moments[at][stretch.stream] = isReached && stretch.term(at: index) != place.term ? nil : place
+        }
+    }
+
+    mutating func forget(_ stream: StreamID) {
+        for at in self.moments.indices { self.moments[at][stream] = nil }
+    }
+
+    /// Removes the newest moment that all chains have reached, apart from those that lag. Nil if there is none.
+    ///
+    /// - Parameter chains: the open ones with clients' data.
+    mutating func takeReached(by chains: [Chain]) -> [StreamID: CommonPosition]? {
+        let front = chains.map(\.until.nanoseconds).max() ?? 0
+        let awaited = chains.filter { front - $0.until.nanoseconds <= Self.maxLag }
+        for at in self.moments.indices.reversed() {
+            var reached: [StreamID: CommonPosition] = [:]
+            for chain in chains {
+                guard let position = self.moments[at][chain.source.stream]?.position else { continue }
+                if position.index <= chain.tip.index { reached[chain.source.stream] = position }
+            }
+            guard awaited.allSatisfy({ reached[$0.source.stream] != nil }) else { continue }
+            self.moments.removeFirst(at + 1)
+            return reached
+        }
+        return nil
+    }
+}
+
+extension Stretch {
+    /// Of the entry at that index, or the timeline of WAL.
+    fileprivate func term(at index: UInt64) -> Term? {
+        guard !self.stream.isWAL else { return self.to.hash.low }
+        return try? self.body.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            for _ in self.from.index + 1..<index {
+                // Its term, time and kind, and then its payload.
+                _ = try reader.take(17)
+                _ = try reader.take(Int(try reader.read(UInt32.self)))
+            }
+            return try reader.read(Term.self)
+        }
+    }
+}

@@ -1,0 +1,125 @@
+package import Archiving
+import Catalog
+import Formats
+package import Replication
+
+/// Keeps clients' writes out of the logs that this node leads, for an instant (docs/decisions/0080-one-moment.md).
+///
+/// They wait in the leader's queue, as they do for a busy disk. Reads go on.
+package final class WriteHolds: CorePart {
+    /// The entry at which a cache's checkpoint has the state of a hold.
+    package struct Pin {
+        package let group: GroupID
+        package let position: LogPosition
+    }
+
+    package enum PinState {
+        case underWay, ready, lost
+    }
+
+    private struct Hold {
+        let token: UInt64
+        let until: Instant
+        /// Also those that this node comes to lead meanwhile.
+        let groups: Set<GroupID>
+        /// Those that it led at the beginning, and has pinned if it was asked to.
+        var led: [(group: GroupID, term: Term)] = []
+    }
+
+    private static let maxHolds = 8
+    private static let reservation = Nanoseconds.seconds(1)
+
+    private var holds: [Hold] = []
+
+    func bars(_ group: Group) -> Bool { !self.holds.isEmpty && self.holds.contains { $0.groups.contains(group.id) } }
+
+    /// A replica leaves a checkpoint out while it writes another, so each has to finish its own before a cache is pinned.
+    ///
+    /// - Returns: the streams that are not ready.
+    package func prepare(_ streams: [StreamID]) -> [StreamID] {
+        streams.filter { stream in
+            guard self.isCache(stream.group), let group = self.table.wake(stream.group) else { return false }
+            group.checkpoint.reservedUntil = self.now + Self.reservation
+            if group.checkpoint.running != nil { group.checkpoint.isAwaited = true }
+            return group.checkpoint.running != nil || group.checkpoint.isProposed
+        }
+    }
+
+    package func begin(_ request: WriteHold) -> [Pin] {
+        guard self.holds.count < Self.maxHolds else { return [] }
+        let ids = request.streams.filter { !$0.isWAL && $0 != .system }.map(\.group)
+        var hold = Hold(token: request.token, until: self.now + request.length, groups: Set(ids))
+        var pins: [Pin] = []
+        for id in ids {
+            guard let group = self.table.groups[id], group.isLeader, group.replica.hasCommittedInTerm else { continue }
+            if let label = request.label, let state = group.machine as? any SnapshottingState {
+                guard self.snapshot(state, of: group, as: label) else { continue }
+            } else if request.label != nil, self.isCache(id) {
+                guard let position = self.checkpoint(group) else { continue }
+                pins.append(Pin(group: id, position: position))
+            }
+            hold.led.append((id, group.replica.term))
+        }
+        self.holds.append(hold)
+        return pins
+    }
+
+    /// Returns the streams that this node has led and held throughout. There are none if the hold has ended by itself.
+    package func release(_ token: UInt64) -> [StreamID] {
+        let led = self.holds.first { $0.token == token }?.led ?? []
+        self.end { $0.token == token }
+        return led.filter { id, term in self.table.groups[id].map { $0.isLeader && $0.replica.term == term } ?? false }
+            .map { StreamID($0.group) }
+    }
+
+    func endOverdue() { self.end { $0.until <= self.now } }
+
+    package func state(of pin: Pin) -> PinState {
+        guard let group = self.table.groups[pin.group], group.bound.failures == 0, group.divergence == nil else {
+            return .lost
+        }
+        let index = pin.position.index
+        if let mark = group.checkpoint.durable, mark.index >= index {
+            return mark.index == index && mark.term == pin.position.term ? .ready : .lost
+        }
+        let isTaken =
+            group.checkpoint.running?.index == index || group.checkpoint.pending.contains { $0.mark.index == index }
+        let isAhead = group.appliedIndex < index && index <= group.replica.lastIndex
+        return isTaken || isAhead ? .underWay : .lost
+    }
+
+    private func end(where isMeant: (Hold) -> Bool) {
+        guard self.holds.contains(where: isMeant) else { return }
+        self.holds.removeAll(where: isMeant)
+        for group in self.table.groups where !group.queue.isEmpty { group.isDue = true }
+        self.effects.wantsTurn = true
+    }
+
+    private func isCache(_ id: GroupID) -> Bool { self.catalog.spaces[id]?.rules.holdsKeys == true }
+
+    private func snapshot(_ state: any SnapshottingState, of group: Group, as label: String) -> Bool {
+        var payload: [UInt8] = []
+        payload.append(littleEndian: self.table.entryVersion)
+        return self.propose(.decision, payload + state.commandToSnapshot(as: label), in: group) != nil
+    }
+
+    private func checkpoint(_ group: Group) -> LogPosition? {
+        let decider = group.replica.strategy.isAppointed ? self.system : group
+        if let mark = group.checkpoint.durable, mark.index == group.replica.lastIndex, self.table.canDecide(decider) {
+            return LogPosition(term: mark.term, index: mark.index)
+        }
+        guard group.hasState, group.incoming == nil, group.checkpoint.running == nil, !group.checkpoint.isProposed,
+            let position = self.propose(.checkpoint, Checkpointer.awaitedPayload, in: group)
+        else { return nil }
+        group.checkpoint.isProposed = true
+        return position
+    }
+
+    private func propose(_ kind: EntryKind, _ payload: [UInt8], in group: Group) -> LogPosition? {
+        group.isDue = true
+        let time = self.table.timeOfNextEntry(in: group)
+        let outcome = group.replica.propose(kind, payload: payload, wall: time, now: self.now, into: &group.effects)
+        guard case .accepted(let index) = outcome else { return nil }
+        return LogPosition(term: group.replica.term, index: index)
+    }
+}
