@@ -19,6 +19,8 @@ package struct MemoryUse: Sendable {
     package var pinned: Int
     package var quota: Int?
     package var policy: EvictionPolicy
+    /// What a restore keeps beside `used`. It takes the node's memory, and nothing of the quota.
+    package var held = 0
 
     package init(used: Int, pinned: Int, quota: Int? = nil, policy: EvictionPolicy = .noEviction) {
         self.used = used
@@ -32,6 +34,8 @@ package struct MemoryUse: Sendable {
 package protocol EvictingState: AnyObject {
     /// O(1).
     var memoryUse: MemoryUse { get }
+    /// By how much the command would raise `MemoryUse.held`.
+    func bytesHeld(by command: UnsafeRawBufferPointer) -> Int
     /// Removed values still take memory. Each entry frees a part.
     var isFreeing: Bool { get }
 
@@ -54,4 +58,8 @@ package protocol EvictingState: AnyObject {
     /// The command that changes these settings; a quota of 0 is none. Its reply begins with `+` if it succeeded.
     func command(settingQuota quota: Int?, policy: EvictionPolicy?) -> [UInt8]
     func changesSettings(_ command: UnsafeRawBufferPointer) -> Bool
+}
+
+extension EvictingState {
+    package func bytesHeld(by command: UnsafeRawBufferPointer) -> Int { 0 }
 }

@@ -85,6 +85,8 @@ package enum Feature: Sendable {
     case correctedClocks
     /// Leaders hold writes for a backup's moment, a bucket's snapshot can be a decision, and the archive has common positions.
     case commonMoments
+    /// A cache installs its contents in one step, and a space of kind `postgres` can begin with the archive's files.
+    case installs
 
     /// The protocol version that introduced it.
     @inlinable
@@ -106,7 +108,7 @@ package enum Feature: Sendable {
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
-        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments:
+        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs:
             10
         }
     }

@@ -89,6 +89,7 @@ extension CacheMachine: StateMachine, DigestedState {
         self.begin(call.index)
         if call.time != self.time { self.time = call.time }
         self.expire()
+        self.forgetAbandonedInstallation()
         self.giveNotices(to: &call)
     }
 

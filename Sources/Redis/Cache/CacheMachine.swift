@@ -107,6 +107,10 @@ package final class CacheMachine {
     var tombstones: [Tombstones]
     var access = AccessTracking()
     var compaction: Compaction?
+    /// Made from the state.
+    var installation: Installation?
+    /// Of its pieces that wait. They do not count against the quota, which is for the clients' keys.
+    @exclusivity(unchecked) var heldBytes = 0
     /// Libraries of functions, as they were loaded: made from the state.
     var libraries: [FunctionLibrary] = []
     /// Of a shard: see `ShardState`. Made from the state.
@@ -309,6 +313,7 @@ package final class CacheMachine {
             return true
         }
         if id == .define { return self.define(reader, reply: &reply) }
+        if id == .install { return self.install(reader, reply: &reply) }
         if id.blocks, self.popInTurn(command, reply: &reply) { return true }
         guard self.load(&reader, spec, reply: &reply) else { return true }
         return self.dispatch(id, reply: &reply)
@@ -317,7 +322,7 @@ package final class CacheMachine {
     /// Whether the version of the entry that is applied has the command.
     @inline(__always)
     func knows(_ id: CommandID) -> Bool {
-        if id == .stand { return !self.isBeforeVersion10 }
+        if id == .stand || id == .install { return !self.isBeforeVersion10 }
         return !self.isBeforeVersion8 || !id.needsVersion8
     }
 

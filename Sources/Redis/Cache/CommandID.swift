@@ -261,6 +261,8 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case adopt = 365
     // Waiting lines.
     case stand = 384
+    // Restores.
+    case install = 400
 }
 
 extension CommandID {

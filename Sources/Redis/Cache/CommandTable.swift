@@ -49,7 +49,7 @@ package enum CommandTable {
             Self.strings, Self.keys, Self.transactions, Self.connections, Self.hashes, Self.lists, Self.sets,
             Self.sortedSets, Self.streams, Self.blockingPops, Self.publishSubscribe, Self.scripts,
             Self.functions, Self.bitmaps, Self.hyperLogLogs, Self.sorting, Self.dumps, Self.geography,
-            Self.fieldExpiry, Self.definitions,
+            Self.fieldExpiry, Self.definitions, Self.installing,
         ].flatMap { $0 }
 
     private static let connections: [CommandSpec] = [

@@ -245,7 +245,7 @@ extension CacheMachine {
             .unwatch, .ping, .echo, .hello, .auth, .select, .reset, .quit, .info, .role,
             .wait, .client, .command, .config, .kintsugi,
             .time, .slowlog, .latency, .monitor, .lastsave, .acl, .save, .bgsave, .sync, .psync, .replconf, .cluster,
-            .shutdown, .trial, .waitaof, .define, .definitions:
+            .shutdown, .trial, .waitaof, .define, .definitions, .install:
             reply.error("ERR not a command of the cache")
         }
         return true

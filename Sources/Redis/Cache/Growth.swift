@@ -11,7 +11,7 @@
 extension CacheMachine {
     /// What `contentLimit` is compared with.
     @inline(__always)
-    var countedBytes: Int { self.contentBytes + (self.isBeforeVersion10 ? 0 : self.elementBytes) }
+    var countedBytes: Int { self.contentBytes - self.heldBytes + (self.isBeforeVersion10 ? 0 : self.elementBytes) }
 
     /// By how much an evicting cache may pass its limit. The leader may have set that before there were any victims.
     static let excessWithVictims = 4 << 20
@@ -74,6 +74,7 @@ extension CacheMachine {
         case .define:
             guard let change = DefinitionChange(reader), change.reader.id == .function else { return 0 }
             return self.growth(by: change.reader, .function, size: size)
+        case .install: return InstallRequest(reader)?.step == .run ? size : 0
         case .pfadd, .pfmerge: return size + 12_304
         case .copy:
             return size + (reader.next().map { self.valueBytes($0) } ?? 0)

@@ -62,6 +62,8 @@ enum Work {
     static let visit = 256
     /// To pass a shard, even an empty one.
     static let shard = 4
+    /// A flush is charged for the shards of so many areas.
+    static let flushedAreas = 19
 }
 
 extension CacheMachine {
@@ -291,7 +293,7 @@ extension CacheMachine {
             self.long.step += 1
         }
         if self.long.phase == 1 { self.endFlush() }
-        self.chargeScript(Databases.areas * self.shardCount * Work.shard)
+        self.chargeScript(Work.flushedAreas * self.shardCount * Work.shard)
         self.noteFlush(ofAll: all)
         self.tracking.noteAllChanged()
         reply.ok()

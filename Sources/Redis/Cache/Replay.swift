@@ -117,7 +117,7 @@ package struct Replay: Sendable {
             || spec.keyPattern(arguments.count, { arguments[$0] }) != nil
         let deliversMessages = id == .xreadgroup || id == .spublish
         let places = spec.keyPlaces(arguments.count) { arguments[$0] }
-        guard !reachesFurther, !deliversMessages, id != .stand, !places.isEmpty else { return nil }
+        guard !reachesFurther, !deliversMessages, id != .stand, id != .install, !places.isEmpty else { return nil }
         return places.map { Key(database: reader.database, bytes: Array(arguments[$0])) }
     }
 }

@@ -32,6 +32,8 @@ package final class MemoryKeeper: CorePart {
             {
                 throw .busy
             }
+            let held = entrance.evicting?.bytesHeld(by: command) ?? 0
+            if held > 0, self.budget.states + held > MemoryLevel.share(of: self.memoryLimit) { throw .outOfMemory }
             return
         }
         let use = entrance.memoryUse
@@ -115,8 +117,8 @@ package final class MemoryKeeper: CorePart {
         var hasCompacted = false
         for group in self.table.groups where self.turn.hasAdvanced(group) {
             let use = group.memoryUse
-            group.countedMemory = use.used
-            group.countedPinned = use.pinned
+            group.countedMemory = use.used + use.held
+            group.countedPinned = use.pinned + use.held
             group.evicts = use.policy != .noEviction
             if group.id != .system { group.countedLog = group.replica.logBytes }
             if group.evicts { self.sendHints(of: group) }

@@ -57,13 +57,22 @@ extension KeyReference {
 extension CacheMachine: EvictingState {
     package var memoryUse: MemoryUse {
         // Other clients' writes must not be refused for memory that a paused command may yet give back.
-        let used = self.undo.isOpen ? self.attempt.usedBefore : self.usedMemory
+        let all = self.undo.isOpen ? self.attempt.usedBefore : self.usedMemory
+        let used = max(0, all - self.heldBytes)
         let policy = self.eviction.policy
         var pinned = used
         if self.hasVictims || policy != .noEviction && self.isFreeing {
-            pinned = policy.allows(hasExpiry: false) ? 0 : self.contentBytes - self.expiringBytes
+            pinned =
+                policy.allows(hasExpiry: false) ? 0 : max(0, self.contentBytes - self.heldBytes - self.expiringBytes)
         }
-        return MemoryUse(used: used, pinned: pinned, quota: self.ownQuota, policy: policy)
+        var use = MemoryUse(used: used, pinned: pinned, quota: self.ownQuota, policy: policy)
+        use.held = all - used
+        return use
+    }
+
+    package func bytesHeld(by command: UnsafeRawBufferPointer) -> Int {
+        guard let reader = CommandReader(command), reader.id == .install else { return 0 }
+        return InstallRequest(reader)?.step == .hold ? command.count : 0
     }
 
     package var isFreeing: Bool { self.nodes.hasDropped }
@@ -71,7 +80,7 @@ extension CacheMachine: EvictingState {
     package func countedBytes(inEntryOf version: UInt16) -> Int {
         guard version >= Feature.undoneTransactions.version else { return self.contentBytes }
         // The leader compares it with `memoryUse`, so both have to describe the same moment.
-        return self.undo.isOpen ? self.attempt.countedBefore : self.contentBytes + self.elementBytes
+        return self.undo.isOpen ? self.attempt.countedBefore : self.contentBytes - self.heldBytes + self.elementBytes
     }
 
     /// The same on every replica.

@@ -42,8 +42,12 @@ extension RedisFile.Value {
 
     /// Gives the commands that create the key. Repeating one changes nothing, also after those that follow it, so they may be
     /// sent again if their outcome is unknown. A repeated XADD or XGROUP CREATE is answered with an error.
-    package func forEachCommand(_ body: ([[UInt8]]) throws -> Void) throws {
-        guard self.omitted.isEmpty else { return try self.withoutOmitted { try $0.forEachCommand(body) } }
+    ///
+    /// - Parameter mayRepeat: false if each runs exactly once, so that no script has to guard a list.
+    package func forEachCommand(mayRepeat: Bool = true, _ body: ([[UInt8]]) throws -> Void) throws {
+        guard self.omitted.isEmpty else {
+            return try self.withoutOmitted { try $0.forEachCommand(mayRepeat: mayRepeat, body) }
+        }
         var reader = RedisDump.Reader(value: self.bytes)
         if self.isAtOnce {
             var dump = RedisDump()
@@ -70,17 +74,18 @@ extension RedisFile.Value {
                     [Self.word("HSETEX"), self.key] + time + [Self.word("FIELDS"), Self.word("\(fields.count)")]
                 try body(head + fields.flatMap { [$0.name, $0.value] })
             }
-        case .list, .set, .hash, .sortedSet: try self.forEachPart(body)
+        case .list, .set, .hash, .sortedSet: try self.forEachPart(mayRepeat: mayRepeat, body)
         }
         if let expiry { try body([Self.word("PEXPIREAT"), self.key, Self.word("\(expiry)")]) }
     }
 
-    private func forEachPart(_ body: ([[UInt8]]) throws -> Void) throws {
+    private func forEachPart(mayRepeat: Bool, _ body: ([[UInt8]]) throws -> Void) throws {
         var sent = 0
         try self.forEachPage { page in
             var words = page
             let head: [[UInt8]]
             switch self.kind.type {
+            case .list where !mayRepeat: head = [Self.word("RPUSH"), self.key]
             case .list:
                 head = [Self.word("EVAL"), Self.word(Self.appending), Self.word("1"), self.key, Self.word("\(sent)")]
             case .set: head = [Self.word("SADD"), self.key]

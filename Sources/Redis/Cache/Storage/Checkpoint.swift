@@ -339,6 +339,7 @@ extension CacheMachine {
         self.enter(area: Int(self.databases.area[self.database]))
         self.gatherPatterns()
         self.gatherDefinitions()
+        self.gatherInstallation()
     }
 
     private func consume(_ state: inout RestoreState) throws(CheckpointMalformed) -> Int {
