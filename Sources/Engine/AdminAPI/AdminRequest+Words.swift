@@ -94,7 +94,9 @@ extension SpaceRequest {
             self = .create(name: words[1], kind: kind, settings: settings)
         case ("ALTER", 4...):
             let (kind, settings) = try Self.options(words.dropFirst(2))
-            guard kind == nil, settings.number == nil, settings.postgresVersion == nil, settings.replaces == nil else {
+            guard kind == nil, settings.number == nil, settings.postgresVersion == nil, settings.replaces == nil,
+                settings.origin == nil
+            else {
                 throw Self.usage
             }
             self = .alter(name: words[1], settings: settings)
@@ -111,6 +113,7 @@ extension SpaceRequest {
             case ("NUMBER", let number?): settings.number = number
             case ("POSTGRES-VERSION", let version?): settings.postgresVersion = version
             case ("REPLACES", _): settings.replaces = value
+            case ("ORIGIN", _): settings.origin = value
             case ("SHARDS", let shards?): settings.shards = shards
             case ("STRATEGY", _): settings.strategy = StrategyName(value)
             case ("COPIES", let copies?): settings.copies = copies
@@ -171,6 +174,7 @@ extension SpaceSettings {
         if let number { words += ["NUMBER", "\(number)"] }
         if let postgresVersion { words += ["POSTGRES-VERSION", "\(postgresVersion)"] }
         if let replaces { words += ["REPLACES", replaces] }
+        if let origin { words += ["ORIGIN", origin] }
         if let shards { words += ["SHARDS", "\(shards)"] }
         if let copies { words += ["COPIES", "\(copies)"] }
         if let minCopies { words += ["MIN-COPIES", "\(minCopies)"] }

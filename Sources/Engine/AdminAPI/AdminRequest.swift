@@ -106,6 +106,8 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
     package var postgresVersion: Int?
     /// The space whose name it takes at its swap. It gets `number` only then. Only when it is created.
     package var replaces: String?
+    /// For the kind `postgres`, with `replaces`: the place in the cluster's own archive whose files it begins with.
+    package var origin: String?
 
     package init(
         strategy: StrategyName? = nil, copies: Int? = nil, minCopies: Int? = nil, maxLag: Lag? = nil,
@@ -120,7 +122,9 @@ package struct SpaceSettings: Codable, Equatable, Sendable {
         self.maxMemoryPolicy = maxMemoryPolicy
     }
 
-    package var hasPostgresOptions: Bool { self.extensions != nil || self.parameters != nil || self.needsPostgresRoles }
+    package var hasPostgresOptions: Bool {
+        self.extensions != nil || self.parameters != nil || self.origin != nil || self.needsPostgresRoles
+    }
 
     /// It has an option that came with that feature.
     package var needsPostgresRoles: Bool {

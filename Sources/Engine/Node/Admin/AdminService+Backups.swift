@@ -80,29 +80,10 @@ extension AdminService {
     }
 
     private func definition(of space: Space) -> SpaceDefinition {
-        var definition = SpaceDefinition(
-            name: space.name, kind: KindName("\(space.kind)"), settings: self.settings(of: space))
-        definition.settings.maxDisk = space.diskQuota
-        if space.reads.mode == .lease { definition.settings.reads = space.reads.mode.name }
-        if space.isProtected { definition.isProtected = true }
-        return definition
-    }
-
-    /// A cache's quota and policy are part of its contents.
-    private func settings(of space: Space) -> SpaceSettings {
         if space.rules.isSupervised, let settings = self.node.supervisor?.settings(of: space.group.id) {
-            return settings
+            return space.definition(with: settings)
         }
-        var settings = SpaceSettings(strategy: StrategyName(space.strategy.name), maxMemory: space.quota)
-        settings.number = space.number.map { Int($0) }
-        settings.copies = space.placement == nil ? self.spread(of: space)?.copies : Int(space.copies)
-        if space.shard != nil { settings.shards = self.core.table.parts(of: space).count }
-        if space.minCopies > 0 { settings.minCopies = Int(space.minCopies) }
-        if space.strategy == .primaryBackup {
-            let lag = space.maxLag
-            settings.maxLag = SpaceSettings.Lag(
-                writes: lag.writes, bytes: lag.bytes, milliseconds: lag.time / 1_000_000)
-        }
-        return settings
+        let parts = self.core.table.parts(of: space).count
+        return space.definition(with: space.settings(parts: parts, spread: self.spread(of: space)))
     }
 }

@@ -18,9 +18,7 @@ extension AdminService {
             }
         case .export:
             self.withCurrentAccounts(completion) { records in
-                let contents = AccountChange(stored: records.table.accounts, masterKey: self.node.masterKey)
-                let export = UserExport(blob: Base64.encode(contents.exported), users: contents.stored.count)
-                completion(.success(.userExport(export)))
+                completion(.success(.userExport(UserExport(records.table, masterKey: self.node.masterKey))))
             }
         case .add, .grant, .setPassword, .dropOldPassword, .setRules, .remove, .import:
             self.changeAccounts(audit, completion) { table throws(AccountRefusal) in try self.plan(request, in: table) }

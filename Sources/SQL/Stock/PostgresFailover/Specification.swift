@@ -6,6 +6,7 @@ package import Replication
 package struct Specification: Codable, Equatable, Sendable {
     package static let maxExtensions = 64
     package static let maxSettings = 128
+    package static let maxOriginBytes = 256
 
     private var strategyName = Strategy.consensus.name
     /// PostgreSQL's major version.
@@ -26,6 +27,11 @@ package struct Specification: Codable, Equatable, Sendable {
     package var allowsRoles: Bool?
     /// It offers logical decoding. Never false, but nil.
     package var decodes: Bool?
+
+    // From version 10 on.
+
+    /// Where the cluster's archive has the files of its first copy. Nil begins with an empty database.
+    package var origin: String?
 
     package init(version: Int, copies: Int) {
         self.version = version

@@ -15,7 +15,8 @@ extension LocalServer {
     private static let newData = ChildProcess.home + "/data.new"
     private static let fetchSilence = Nanoseconds.seconds(60)
 
-    func initialize(_ keepWaiting: KeepWaiting) throws {
+    func initialize(_ keepWaiting: @escaping KeepWaiting) throws {
+        if let origin = self.specification.origin { return try self.install(origin, keepWaiting) }
         let database = quoted(self.space.name)
         let collation = self.specification.locale.map {
             "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE \(literal($0))"
@@ -34,6 +35,15 @@ extension LocalServer {
             let arguments = ["--single", "-D", Self.newData, "-c", "exit_on_error=on"]
             try self.run("postgres", arguments + ["template1"], input: script, keepWaiting)
         }
+    }
+
+    private func install(_ origin: String, _ keepWaiting: @escaping KeepWaiting) throws {
+        defer { self.directory.clearStaging() }
+        let copy = FirstCopy(
+            space: self.space, specification: self.specification, program: try self.program("postgres"),
+            keepWaiting: keepWaiting)
+        try copy.make(of: origin)
+        try self.replaceData(with: CopyDirectory.stagingName + "/data", keepWaiting)
     }
 
     /// The server stops first: it must not acknowledge WAL that the clone will lack.

@@ -105,6 +105,12 @@ package struct PostgresRebuild {
         try salvage.appoint(in: &draft)
     }
 
+    /// Makes the files the data of that directory, which has none. PostgreSQL syncs them as it recovers.
+    func move(into other: CopyDirectory) throws {
+        try Self.handOver(self.directory.data, isDurable: false)
+        try Files.rename(self.directory.data, other.data, directory: other.path)
+    }
+
     package func discard() { self.directory.removeAll() }
 
     /// Gives the files to PostgreSQL's user.

@@ -22,6 +22,12 @@ extension RunningPostgres: SupervisingService {
         if settings.updatedExtensions != nil || settings.droppedExtensions != nil {
             return "a new space has no extensions to update or drop"
         }
+        if let origin = settings.origin {
+            guard self.host.hasAgreed(on: .installs) else { return "an origin needs protocol version 10" }
+            guard settings.replaces != nil, origin.utf8.count <= Specification.maxOriginBytes else {
+                return "only a restore gives a space an origin, of at most \(Specification.maxOriginBytes) bytes"
+            }
+        }
         do { _ = try Specification(settings, nodes: self.host.voters.count) } catch { return error.message }
         return nil
     }
@@ -56,21 +62,7 @@ extension RunningPostgres: SupervisingService {
         return shared.record.charge(holders, to: &budgets)
     }
 
-    func settings(of group: GroupID) -> SpaceSettings {
-        guard let wanted = self.spaces[group]?.record.specification else { return SpaceSettings() }
-        var settings = SpaceSettings(
-            strategy: StrategyName(wanted.strategy.name), copies: wanted.copies, minCopies: wanted.minCopies)
-        if wanted.strategy == .primaryBackup {
-            settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
-        }
-        settings.postgresVersion = self.spaces[group]?.record.upgradeUnderWay?.from ?? wanted.version
-        settings.extensions = wanted.extensions
-        settings.locale = wanted.locale
-        settings.allowsRoles = wanted.allowsRoles
-        settings.decodes = wanted.decodes
-        settings.parameters = wanted.settings.map { "\($0.key)=\($0.value)" }.sorted()
-        return settings
-    }
+    func settings(of group: GroupID) -> SpaceSettings { self.spaces[group]?.record.settings ?? SpaceSettings() }
 
     func transfer(_ group: GroupID, to node: Int?) -> Result<AdminResponse, AdminError> {
         let name = self.host.name(of: group)

@@ -27,7 +27,7 @@ struct SpaceChange {
             // In a cluster's first moments the version is about to rise.
             if self.settings.needsPostgresRoles { try self.awaitVersion() }
             if isNew { try self.create() }
-            try self.alter(isNew: isNew)
+            if self.settings.origin == nil { try self.alter(isNew: isNew) }
             return nil
         } catch let error as AdminError {
             return error
@@ -37,12 +37,16 @@ struct SpaceChange {
         }
     }
 
-    /// Settings and extensions follow, once a server can check them.
+    /// Settings and extensions follow, once a server can check them. Archived files need theirs from the start, and may take
+    /// hours to read, so the restore waits for those copies itself.
     private func create() throws {
         var specification = try Specification(self.settings, nodes: self.nodes)
-        specification.settings = [:]
+        specification.origin = self.settings.origin
         specification.settingsVersion = 0
-        specification.extensions = []
+        if specification.origin == nil {
+            specification.settings = [:]
+            specification.extensions = []
+        }
         try self.wait("for the nodes") { record, available in available.allSatisfy { record.nodes[$0] != nil } }
         let (record, surroundings) = self.space.shared.quietly { ($0.record, $0.view.surroundings) }
         let present = surroundings.eligible.filter(surroundings.available.contains)
@@ -58,6 +62,9 @@ struct SpaceChange {
                 "each copy needs the same major version of PostgreSQL, \(oldest) or later, but "
                     + "\(found.joined(separator: ", ")): \(Installation.advice)")
         }
+        guard specification.origin == nil || version == self.settings.postgresVersion else {
+            throw AdminError.refused("too few nodes have the major version of PostgreSQL that wrote its files")
+        }
         specification.version = version
         let holders = record.placement(of: specification, in: surroundings)
         guard wanted >= specification.needed(of: specification.copies),
@@ -66,6 +73,7 @@ struct SpaceChange {
             throw AdminError.refused("too few nodes are up for \(specification.copies) copies")
         }
         try self.propose(.create(specification: specification, holders: holders, founder: founder))
+        guard specification.origin == nil else { return }
         try self.awaitCopies()
         if let locale = specification.locale { try self.checkLocale(locale) }
     }

@@ -20,13 +20,17 @@ package struct StockPostgresService: Service {
     private let sessions = Router()
     private let programs: String?
     private let runsJobs: Bool
+    private let archive: (any ArchivedCopies)?
     private let address: (host: String, port: Int)?
 
     /// - Parameters:
     ///   - programs: PostgreSQL's directory, or nil to look in the usual places.
     ///   - address: for peers, or nil for one beside the node's own.
     ///   - runsJobs: false for a node that serves the past.
-    package init(programs: String?, address: (host: String, port: Int)?, runsJobs: Bool) {
+    package init(
+        programs: String?, address: (host: String, port: Int)?, runsJobs: Bool, archive: (any ArchivedCopies)? = nil
+    ) {
+        self.archive = archive
         self.programs = programs
         self.address = address
         self.runsJobs = runsJobs
@@ -49,7 +53,7 @@ package struct StockPostgresService: Service {
         let ownHost = self.address.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0.host }
         let node = NodeLink(
             context, port, advertisedHost: ownHost ?? context.advertisedHost, programs: self.programs,
-            runsJobs: self.runsJobs)
+            runsJobs: self.runsJobs, archive: self.archive)
         self.sessions.databases.withLock {
             $0 = DatabaseTunnel(port, node: node.me, advertisedHost: node.advertisedHost)
         }
@@ -67,10 +71,15 @@ final class NodeLink: Sendable {
     let advertisedHost: String
     let programs: String?
     let runsJobs: Bool
+    let archive: (any ArchivedCopies)?
     /// Nil once the node has stopped.
     let service = Mutex<NIOLoopBound<RunningPostgres>?>(nil)
 
-    init(_ context: ServiceContext, _ port: TunnelPort, advertisedHost: String, programs: String?, runsJobs: Bool) {
+    init(
+        _ context: ServiceContext, _ port: TunnelPort, advertisedHost: String, programs: String?, runsJobs: Bool,
+        archive: (any ArchivedCopies)?
+    ) {
+        self.archive = archive
         self.context = context
         self.port = port
         self.advertisedHost = advertisedHost

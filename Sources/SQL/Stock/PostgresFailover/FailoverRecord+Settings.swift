@@ -1,0 +1,21 @@
+package import AdminAPI
+import Replication
+
+extension FailoverRecord {
+    /// With which a restore would create the space. Empty while they are not known.
+    package var settings: SpaceSettings {
+        guard let wanted = self.specification else { return SpaceSettings() }
+        var settings = SpaceSettings(
+            strategy: StrategyName(wanted.strategy.name), copies: wanted.copies, minCopies: wanted.minCopies)
+        if wanted.strategy == .primaryBackup {
+            settings.maxLag = SpaceSettings.Lag(writes: 0, bytes: wanted.maxLagBytes, milliseconds: 0)
+        }
+        settings.postgresVersion = self.upgradeUnderWay?.from ?? wanted.version
+        settings.extensions = wanted.extensions
+        settings.locale = wanted.locale
+        settings.allowsRoles = wanted.allowsRoles
+        settings.decodes = wanted.decodes
+        settings.parameters = wanted.settings.map { "\($0.key)=\($0.value)" }.sorted()
+        return settings
+    }
+}
