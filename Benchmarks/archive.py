@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -49,16 +50,18 @@ class Archive:
         return eventually("the archive to catch up", current, 600)
 
     def timed(self, name: str, *words: str) -> float:
-        """Prints the time, and the most memory that the command or its temporary node has taken."""
+        """Prints the time, the CPU time, and the most memory that the command or its temporary node has taken."""
         command = [str(self.cluster.binary), "backup", words[0], *self.target, *words[1:]]
         command += ["--connect", self.cluster.address(1, "redis")]
-        began = time.monotonic()
+        before, began = cpu_nanoseconds(self.cluster), time.monotonic()
         with subprocess.Popen(command, env=ENVIRONMENT, stdout=subprocess.DEVNULL) as process:
             _, status, usage = os.wait4(process.pid, 0)
         seconds = time.monotonic() - began
         if status:
             raise SystemExit(f"{name} failed")
-        print(f"  {name}: {seconds:.1f} s, {usage.ru_maxrss >> 10} MiB", flush=True)
+        nodes = (cpu_nanoseconds(self.cluster) - before) / 1e9
+        cpu = f"{usage.ru_utime + usage.ru_stime:.1f} s of its own CPU time and {nodes:.1f} s of the nodes'"
+        print(f"  {name}: {seconds:.1f} s, {cpu}, {usage.ru_maxrss >> 10} MiB", flush=True)
         return seconds
 
 
@@ -69,17 +72,17 @@ def archive(binary: Path, base_port: int) -> Iterator[Archive]:
         yield Archive(cluster)
 
 
+def cpu_nanoseconds(cluster: Cluster) -> int:
+    # The clock that clock_getcpuclockid(3) returns.
+    return sum(time.clock_gettime_ns(~cluster.pid(node) << 3 | 2) for node in NODES)
+
+
 def write_keys(cluster: Cluster, count: int) -> tuple[float, float]:
     """Returns writes per second, and the nodes' microseconds of CPU time per write."""
-
-    def nanoseconds() -> int:
-        # The clock that clock_getcpuclockid(3) returns.
-        return sum(time.clock_gettime_ns(~cluster.pid(node) << 3 | 2) for node in NODES)
-
     words = f"-h {HOST} -p {cluster.port(1, 'redis')} -t set -c 50 -r 100000 -d 100 -n {count} -q"
-    before, began = nanoseconds(), time.monotonic()
+    before, began = cpu_nanoseconds(cluster), time.monotonic()
     subprocess.check_output(["redis-benchmark", *words.split()])
-    return count / (time.monotonic() - began), (nanoseconds() - before) / count / 1000
+    return count / (time.monotonic() - began), (cpu_nanoseconds(cluster) - before) / count / 1000
 
 
 def cost(store: Archive, options: argparse.Namespace) -> None:
@@ -116,6 +119,19 @@ def restore(store: Archive, options: argparse.Namespace) -> None:
         raise SystemExit("keys are missing")
 
 
+def objects(store: Archive, options: argparse.Namespace) -> None:
+    store.cluster.ask("space", "create", "photos", "--kind", "files")
+    bucket = Bucket(store.cluster, "photos").client(1)
+    keys = [f"{number % 100}/{number}" for number in range(options.objects)]
+    with ThreadPoolExecutor(10) as pool:
+        list(pool.map(lambda key: bucket.put_object(Bucket="photos", Key=key, Body=os.urandom(1000)), keys))
+    store.start()
+    store.timed("the replay alone", "events")
+    store.timed(f"restore of {len(keys)} objects", "restore", "--space", "photos", "--at", "latest", "--as", "copy")
+    if sum(page["KeyCount"] for page in bucket.get_paginator("list_objects_v2").paginate(Bucket="copy")) != len(keys):
+        raise SystemExit("objects are missing")
+
+
 def memory(store: Archive, options: argparse.Namespace) -> None:
     """A third of the data goes into each kind of space that lies on the disk. The bases have none of it at first."""
     cluster, share = store.cluster, options.megabytes * 1_000_000 // 3
@@ -143,7 +159,7 @@ def memory(store: Archive, options: argparse.Namespace) -> None:
         print(f"  node {node}{', the uploader' if node == uploader else ''}: at most {int(peak) >> 10} MiB")
 
 
-MEASUREMENTS = {"cost": cost, "replay": replay, "restore": restore, "memory": memory}
+MEASUREMENTS = {"cost": cost, "replay": replay, "restore": restore, "objects": objects, "memory": memory}
 
 
 def main() -> None:
@@ -151,6 +167,7 @@ def main() -> None:
     parser.add_argument("--kintsugi", type=Path, default=Path(".build/release/kintsugi"))
     parser.add_argument("--base-port", type=int, default=24040)
     parser.add_argument("--keys", type=int, default=1_000_000)
+    parser.add_argument("--objects", type=int, default=30_000, help="for `objects`")
     parser.add_argument("--megabytes", type=int, default=1000, help="for `memory`")
     parser.add_argument("--only", nargs="+", choices=MEASUREMENTS, default=list(MEASUREMENTS))
     options = parser.parse_args()

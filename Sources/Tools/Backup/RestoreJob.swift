@@ -9,13 +9,15 @@ package struct RestoreJob {
     package var replaces = false
     /// Add the objects to the bucket, if it exists.
     package var merges = false
+    /// Makes an ordinary backup of replayed spaces that cannot be installed. It is given their names in the archive.
+    package var dump: (([String]) throws -> (sources: [RestoreSource], repository: Repository))?
     /// The spaces that `run` has restored, by their new names.
     package private(set) var restored: [String] = []
 
     private var sources: [RestoreSource]
-    private let users: UserExport?
+    private var users: UserExport?
     private let keepsCredentials: Bool
-    private let repository: Repository
+    private var repository: Repository
     private let cluster: ClusterClient
 
     /// - Parameter manifest: whose users are restored, if any are.
@@ -50,7 +52,11 @@ package struct RestoreJob {
             let names = step.spaces.map(\.name)
             try progress("restoring \(names[0])", 0)
             do {
-                try self.carryOut(step, by: restorer)
+                if let obstacle = try self.attempt(step, by: restorer) {
+                    warn("\(names.joined(separator: ", ")) is loaded from a dump, because \(obstacle)")
+                    failures += try self.loadDump(of: names, progress: progress, warn: warn)
+                    continue
+                }
                 self.restored += names
                 failures += self.sources.filter { names.contains($0.name) }.compactMap(\.gap)
             } catch {
@@ -62,9 +68,31 @@ package struct RestoreJob {
         return failures
     }
 
+    /// Returns why its spaces cannot be installed, if so.
+    private func attempt(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws -> CannotInstall? {
+        let names = step.spaces.map(\.name)
+        defer { for source in self.sources where names.contains(source.name) { source.replayed?.freeContents() } }
+        do { try self.carryOut(step, by: restorer) } catch let obstacle as CannotInstall { return obstacle }
+        return nil
+    }
+
+    /// Restores these spaces by a job of their own, and returns its failures.
+    private mutating func loadDump(
+        of names: [String], progress: @escaping BackupProgress, warn: @escaping (String) -> Void
+    ) throws -> [String] {
+        guard let dump else { throw BackupError("no dump can be made") }
+        var job = self
+        (job.sources, job.repository) = try dump(
+            self.sources.filter { names.contains($0.name) }.map(\.space.definition.name))
+        job.users = nil
+        defer { self.restored = job.restored }
+        return try job.run(progress: progress, warn: warn)
+    }
+
     private mutating func check(_ at: Int, _ progress: @escaping BackupProgress) throws {
         let name = self.sources[at].space.definition.name
         do {
+            guard self.sources[at].replayed == nil else { return try self.sources[at].checkReplay() }
             let reader = try SpaceReader(self.sources[at].space, in: self.repository) {
                 try progress("checking \(name)", $0)
             }

@@ -11,6 +11,8 @@ package struct RestoreSource {
     private static let memoryPerName = 256
 
     package let space: Manifest.Space
+    /// Set if the space is installed from a replay. It then has no stream.
+    package var replayed: ReplayedSpace?
     /// Under the name that it is restored to.
     package private(set) var definition: SpaceDefinition
     /// Of the objects that are wanted from a bucket.
@@ -84,13 +86,32 @@ package struct RestoreSource {
         while try reader.next() != nil {}
     }
 
+    /// The replay has read and checked its bytes.
+    mutating func checkReplay() throws {
+        switch self.replayed?.contents {
+        case .bucket(let bucket): self.namesBytes = try bucket.size().names
+        case .cache(let shards) where self.isRenamed && self.space.definition.name == RestorePlan.defaultSpace:
+            let other = shards.flatMap(\.databaseSizes).first { $0.database > 0 && $0.keys > 0 }
+            if let other { throw Self.refusal(ofDatabase: other.database) }
+        case .cache, .database, .postgres, nil: break
+        }
+    }
+
+    static func memory(ofName entry: RestoredEntry) -> Int {
+        Self.memoryPerName + entry.key.count + (entry.file?.metadata.count ?? 0)
+    }
+
+    private static func refusal(ofDatabase database: Int) -> BackupError {
+        BackupError("it has keys in database \(database), and only 'default' has several databases")
+    }
+
     private mutating func checkBucket(_ reader: SpaceReader) throws {
         var stream = try BucketStream(reader, under: self.prefix)
         var namesBytes = 0
         var hasMatch = self.prefix.isEmpty
         self.losses = try stream.forEach { entry in
             if entry.key.starts(with: self.prefix) { hasMatch = true }
-            namesBytes += Self.memoryPerName + entry.key.count + (entry.file?.metadata.count ?? 0)
+            namesBytes += Self.memory(ofName: entry)
             for offset in stride(from: 0, to: entry.size, by: BucketLoader.smallBytes) {
                 _ = try reader.read(min(BucketLoader.smallBytes, entry.size - offset))
             }
@@ -108,7 +129,7 @@ package struct RestoreSource {
         guard self.isRenamed, self.space.definition.name == RestorePlan.defaultSpace else { return }
         try RedisFile.forEach(reading: reader.next) { part in
             guard case .value(let value) = part, value.database > 0 else { return }
-            throw BackupError("it has keys in database \(value.database), and only 'default' has several databases")
+            throw Self.refusal(ofDatabase: value.database)
         }
     }
 }

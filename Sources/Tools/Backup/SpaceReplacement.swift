@@ -20,6 +20,7 @@ final class SpaceReplacement {
         defer { try? self.dropTemporaries() }
         guard self.restorer.canSwap else { return try self.replaceInPlace(because: "not all nodes are upgraded") }
         guard let staged = try self.sparingLiveSpaces(self.buildBeside) else {
+            guard self.orders.allSatisfy({ $0.source.replayed == nil }) else { throw CannotInstall.noRoom }
             return try self.replaceInPlace(because: "the nodes have no room for two copies of it")
         }
         try self.restorer.swap(staged)
@@ -89,7 +90,9 @@ final class SpaceReplacement {
     }
 
     private func sparingLiveSpaces<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch { throw BackupError("\(phrase(for: error)). \(SpaceRestorer.nothingReplaced)") }
+        do { return try body() } catch  where !(error is CannotInstall) {
+            throw BackupError("\(phrase(for: error)). \(SpaceRestorer.nothingReplaced)")
+        }
     }
 
     /// Each attempt gets an empty space of a new name, so that nothing of an earlier one can arrive in it or be swapped
@@ -114,6 +117,8 @@ final class SpaceReplacement {
             do { space = try self.restorer.createEmpty(temporary) } catch let error as ClientError {
                 if (error.cause as? AdminError)?.code == .unready { created = temporary.name }
                 throw error
+            } catch let refusal as BackupError where temporary.settings.origin != nil {
+                throw CannotInstall(description: refusal.description)
             }
             created = space.name
             return try DropWatch(space.name, in: self.restorer.cluster).run { try body(space) }

@@ -24,10 +24,11 @@ final class SpaceRestorer {
     let cluster: ClusterClient
     /// False during a rolling upgrade.
     let canSwap: Bool
+    let canInstall: Bool
+    let warn: (String) -> Void
     private let canSkipObjects: Bool
     private let repository: Repository
     private let progress: BackupProgress
-    private let warn: (String) -> Void
     /// Those that understand a request for a version of PostgreSQL.
     private let upgradedNodes: [Int]
     private var lastDrop: UInt64?
@@ -45,6 +46,7 @@ final class SpaceRestorer {
         _ = try cluster.ask(.backup(.status), for: BackupStatus.self)
         let list = try cluster.ask(.node(.list), for: NodeList.self)
         self.canSwap = list.version ?? 0 >= Int(Feature.spaceSwaps.version)
+        self.canInstall = list.canInstall
         self.canSkipObjects = list.version ?? 0 >= Int(Feature.histories.version)
         self.upgradedNodes = list.nodes.filter { $0.version ?? 0 >= Int(Feature.spaceSwaps.version) }.map(\.id)
     }
@@ -64,19 +66,10 @@ final class SpaceRestorer {
 
     func fillDefault(_ order: Order, replaces: Bool) throws {
         let name = RestorePlan.defaultSpace
-        let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
-        let live = try self.space(named: name)
-        let deletes = try replaces && contents.sender.hasKeys()
-        if deletes, let live {
-            try self.checkRoom(for: order, placedLike: live, insteadOf: live)
-            try self.announceDeletion(of: name, because: "it cannot be swapped")
+        if !replaces {
+            try CacheContents(cluster: self.cluster, name: name, number: 0).sender.makeRoom(in: name, replaces: false)
         }
-        try self.cluster.retrying {
-            let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
-            try contents.sender.makeRoom(in: name, replaces: replaces)
-            if !deletes, let live { return try self.fillLiveCacheWithinRoom(live, order) }
-            self.report(evicted: try contents.restore(from: self.reader(of: order)), from: order)
-        }
+        if try !self.installDefault(order, replaces: replaces) { try self.refillDefault(order, replaces: replaces) }
         let wanted = order.definition.settings
         try self.alter(
             name,
@@ -84,6 +77,26 @@ final class SpaceRestorer {
                 strategy: wanted.strategy, copies: wanted.copies, minCopies: wanted.minCopies, maxLag: wanted.maxLag))
         try self.limit(name, as: wanted)
         try self.protect(order.definition)
+    }
+
+    /// Empties it first, so its clients see it fill.
+    private func refillDefault(_ order: Order, replaces: Bool) throws {
+        guard order.source.replayed == nil else { throw CannotInstall.noRoom }
+        let name = RestorePlan.defaultSpace
+        let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
+        let live = try self.space(named: name)
+        let deletes = try replaces && contents.sender.hasKeys()
+        if deletes, let live {
+            try self.checkRoom(for: order, placedLike: live, insteadOf: live)
+            let reason = self.canInstall ? "the nodes have no room for two copies of it" : "not all nodes are upgraded"
+            try self.announceDeletion(of: name, because: reason)
+        }
+        try self.cluster.retrying {
+            let contents = CacheContents(cluster: self.cluster, name: name, number: 0)
+            try contents.sender.makeRoom(in: name, replaces: replaces)
+            if !deletes, let live { return try self.fillLiveCacheWithinRoom(live, order) }
+            self.report(evicted: try contents.restore(from: self.reader(of: order)), from: order)
+        }
     }
 
     func merge(_ order: Order, overwrites: Bool) throws {
@@ -126,6 +139,10 @@ final class SpaceRestorer {
     /// - Parameter memory: the most that a cache may take. Unless it `shrinks`, it then evicts nothing, and throws `NoRoom`.
     /// - Throws: `PartlyRestored` only after all else is done.
     func fill(_ space: SpaceInfo, _ order: Order, memory: Int? = nil, shrinks: Bool = false) throws {
+        if let replayed = order.source.replayed {
+            try self.install(replayed, in: space, order)
+            return try self.complete(space, order)
+        }
         let reader = try self.reader(of: order)
         var flaw: PartlyRestored?
         switch space.kind {
@@ -143,21 +160,31 @@ final class SpaceRestorer {
             }
         case .files:
             try BucketRestorer(space.name, in: self.cluster, from: reader, of: order.source).fill {
-                try self.readLiveKeys(for: order)
-                // A key opens only one bucket.
-                return order.source.isRenamed ? [] : self.liveKeys[order.definition.name]
+                try self.accessKeys(for: order)
             }
         default: throw BackupError("this program cannot restore the kind \(space.kind)")
         }
+        try self.complete(space, order)
+        if let flaw { throw flaw }
+    }
+
+    private func complete(_ space: SpaceInfo, _ order: Order) throws {
         let wanted = order.definition.settings
         try self.limit(space.name, as: wanted)
         if let old = wanted.postgresVersion, let new = space.postgres?.version, new != old {
             self.warn("\(order.definition.name) gets PostgreSQL \(new), because too few nodes have \(old)")
         }
         if wanted.extensions?.contains("pg_cron") == true {
-            self.warn("the pg_cron jobs in \(order.definition.name) run again: check cron.job")
+            let fate = order.source.isRenamed && wanted.origin != nil ? "are disabled" : "run again"
+            self.warn("the pg_cron jobs in \(order.definition.name) \(fate): check cron.job")
         }
-        if let flaw { throw flaw }
+    }
+
+    /// Those that a restored bucket gets. Nil stands for those that it had.
+    func accessKeys(for order: Order) throws -> BucketRestorer.Settings? {
+        try self.readLiveKeys(for: order)
+        // A key opens only one bucket.
+        return order.source.isRenamed ? [] : self.liveKeys[order.definition.name]
     }
 
     private func report(evicted count: Int, from order: Order) {
@@ -279,9 +306,17 @@ final class SpaceRestorer {
         _ = try self.cluster.ask(.space(.alter(name: name, settings: settings)), for: SpaceList.self)
     }
 
-    private func reader(of order: Order) throws -> SpaceReader {
-        try SpaceReader(order.source.space, in: self.repository) { [progress] in
-            try progress("restoring \(order.definition.name)", $0)
-        }
+    func reader(of order: Order) throws -> SpaceReader {
+        try SpaceReader(order.source.space, in: self.repository, progress: self.progress(of: order))
     }
+
+    func progress(of order: Order) -> (Int) throws -> Void {
+        let activity = "restoring \(order.definition.name)"
+        return { [progress] in try progress(activity, $0) }
+    }
+}
+
+extension NodeList {
+    /// Whether all nodes can install what a restore has replayed.
+    package var canInstall: Bool { self.version ?? 0 >= Int(Feature.installs.version) }
 }

@@ -8,7 +8,7 @@ package struct RestorePlan: Equatable {
         case create(SpaceDefinition)
         /// Several if they pass cache numbers among each other, and so have to change at once.
         case replace([SpaceDefinition])
-        /// `default` cannot be dropped, so it is emptied.
+        /// `default` cannot be dropped, so its contents are replaced.
         case fillDefault(SpaceDefinition)
         /// Adds objects to a live bucket.
         case merge(SpaceDefinition)

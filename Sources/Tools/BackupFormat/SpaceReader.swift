@@ -29,6 +29,8 @@ package final class SpaceReader {
         try self.rewind()
     }
 
+    package var isAtEnd: Bool { self.position >= self.space.bytes }
+
     /// Starts the stream again.
     package func rewind() throws {
         self.indexes = try Piece.list(in: self.space.index)[...]

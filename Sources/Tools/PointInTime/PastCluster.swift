@@ -11,6 +11,7 @@ import Glibc
 import Journal
 import Node
 import NodeCore
+import Platform
 package import Replication
 import StockPostgres
 
@@ -77,36 +78,63 @@ package final class PastCluster {
     private var copies: [PostgresRebuild] = []
 
     /// - Parameter path: an empty directory. After an error it holds a part, which no node starts from.
-    package init(
+    package convenience init(
         _ plan: ReplayPlan, for purpose: Purpose, at path: String, from repository: Repository,
         progress: @escaping BackupProgress
     ) throws {
+        self.init(unmade: plan, for: purpose, at: path, from: repository, progress: progress)
+        try Salvage.make(at: path, gather: self.gather, complete: self.complete)
+    }
+
+    private init(
+        unmade plan: ReplayPlan, for purpose: Purpose, at path: String, from repository: Repository,
+        progress: @escaping BackupProgress
+    ) {
         self.plan = plan
         self.caveats = plan.caveats
         self.purpose = purpose
         self.path = path
         self.repository = repository
         self.progress = progress
-        try Salvage.make(at: path, gather: self.gather, complete: self.complete)
+    }
+
+    /// Only replays, and makes no node's directory. PostgreSQL's files and WAL are verified, but not kept.
+    static func replay(
+        _ plan: ReplayPlan, at path: String, from repository: Repository, progress: @escaping BackupProgress
+    ) throws -> (past: PastCluster, runs: [BatchWalk.Run], catalog: CatalogMachine) {
+        let past = PastCluster(unmade: plan, for: .reading, at: path, from: repository, progress: progress)
+        try Files.makeDirectory(path + "/snapshots")
+        let room = try ReplayRoom(plan.archive.founding, in: path)
+        defer { room.snapshots.close() }
+        let (walk, catalog) = try past.replay { try past.load($0, in: room, keepsFiles: false) }
+        try past.disableLifecycles(of: walk.runs)
+        return (past, walk.runs, catalog)
     }
 
     // MARK: Replaying
+
+    private func replay(loading load: (ReplayPlan.Part) throws -> any StreamReplay) throws -> (
+        walk: BatchWalk, catalog: CatalogMachine
+    ) {
+        var walk = BatchWalk()
+        for part in self.plan.parts { walk.add(part, try load(part)) }
+        try walk.walk(self.plan.archive, in: self.repository) { [progress] in try progress("replaying", $0) }
+        try self.account(for: walk)
+        self.caveats += walk.runs.compactMap { $0.caveat(in: self.plan.archive.name) }
+
+        guard let catalog = (walk.runs.first?.replay as? GroupReplay)?.replay.machine as? CatalogMachine else {
+            throw BackupError("it has no catalog")
+        }
+        try self.compareSpaces(with: catalog, endsEarly: !walk.runs[0].isComplete)
+        return (walk, catalog)
+    }
 
     private func gather() throws -> Salvage.Heritage {
         let founding = self.plan.archive.founding
         let room = try ReplayRoom(founding, in: self.path)
         defer { room.snapshots.close() }
-        var walk = BatchWalk()
-        for part in self.plan.parts { walk.add(part, try self.load(part, in: room)) }
-        try walk.walk(self.plan.archive, in: self.repository) { [progress] in try progress("replaying", $0) }
-        try self.account(for: walk)
-        self.caveats += walk.runs.compactMap { $0.caveat(in: self.plan.archive.name) }
-
+        let (walk, catalog) = try self.replay { try self.load($0, in: room) }
         let replays = walk.runs.compactMap { $0.replay as? GroupReplay }
-        guard let catalog = replays.first?.replay.machine as? CatalogMachine else {
-            throw BackupError("it has no catalog")
-        }
-        try self.compareSpaces(with: catalog, endsEarly: !walk.runs[0].isComplete)
         func isKnown(_ run: BatchWalk.Run) -> Bool { catalog.spaces[run.part.chain.source.stream.group] != nil }
         for run in walk.runs where !isKnown(run) { (run.replay as? WALReplay)?.copy?.discard() }
         try self.fillChunks(of: walk.runs.filter(isKnown), key: room.key)
@@ -124,7 +152,8 @@ package final class PastCluster {
             strategy: founding.strategy, runs: members.map { ($0, lastRun) }, groups: groups)
     }
 
-    private func load(_ part: ReplayPlan.Part, in room: ReplayRoom) throws -> any StreamReplay {
+    private func load(_ part: ReplayPlan.Part, in room: ReplayRoom, keepsFiles: Bool = true) throws -> any StreamReplay
+    {
         let name = part.chain.source.space
         do {
             let reader = try SpaceReader(part.base.space, in: self.repository) { [progress] in
@@ -132,6 +161,10 @@ package final class PastCluster {
             }
             guard !part.chain.source.stream.isWAL else {
                 let replay = WALReplay(part)
+                guard keepsFiles else {
+                    while try reader.next() != nil {}
+                    return replay
+                }
                 replay.copy = try PostgresRebuild(part.base.base, in: self.path, read: reader.read)
                 if !self.purpose.isRecovery {
                     try replay.copy?.requirePrograms(in: getenv("KINTSUGI_POSTGRES_BIN").map { String(cString: $0) })

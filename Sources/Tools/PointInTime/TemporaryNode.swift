@@ -75,14 +75,9 @@ package final class TemporaryNode {
 
     /// Why its spaces may not be exactly what was asked for, as phrases.
     package func caveats() -> [String] {
-        self.past.caveats
-            + self.definitions.filter { $0.kind == .postgres }.compactMap { space in
-                let names = (try? self.connect().unloggedTables(in: space.name)) ?? ["any that it has"]
-                return names.isEmpty
-                    ? nil
-                    : "the unlogged tables of '\(space.name)' come back empty: \(names.joined(separator: ", "))"
-                        .escapedForTerminal()
-            }
+        let names = self.definitions.filter { $0.kind == .postgres }.map(\.name)
+        guard !names.isEmpty, let cluster = try? self.connect() else { return self.past.caveats }
+        return self.past.caveats + names.compactMap { cluster.caveatOfUnloggedTables(in: $0, named: $0) }
     }
 
     package func checkIsRunning() throws(BackupError) {

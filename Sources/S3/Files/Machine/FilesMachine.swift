@@ -11,7 +11,7 @@ package final class FilesMachine: StateMachine {
     var map: OrderedMap
     var contents = Contents()
     /// The last number given to a file, a directory or an upload; and to contents that came by the log.
-    var lastNumber: UInt64 = 1
+    package internal(set) var lastNumber: UInt64 = 1
     var lastContents: UInt64 = 0
     var lastWriter: UInt32 = 0
     var chunkChanges: UInt64 = 0

@@ -140,7 +140,7 @@ package enum MountRequest: Hashable, Sendable {
     package var isForBackups: Bool {
         switch self {
         case .ask(.settings), .ask(.snapshots), .send(.setting), .send(.snapshot), .send(.dropSnapshot),
-            .send(.restore), .send(.configure), .ask(.savedDirectory):
+            .send(.restore), .send(.configure), .ask(.savedDirectory), .ask(.list):
             true
         case .numbered(_, let request): request.isForBackups
         case .ask, .read, .send, .store, .patch, .capacity, .following: false

@@ -38,10 +38,15 @@ struct BucketLoader {
     }
 
     mutating func add(_ entry: RestoredEntry, from reader: SpaceReader) throws {
+        try self.add(entry, read: reader.read)
+    }
+
+    /// - Parameter read: returns exactly so many of its next bytes.
+    mutating func add(_ entry: RestoredEntry, read: (Int) throws -> [UInt8]) throws {
         var entry = entry
         let (size, maxParts) = (Int(clamping: entry.file?.size ?? 0), Int(FilesMachine.maxPartNumber))
         let partBytes = max(Self.partBytes, size / maxParts + 1)
-        if size <= Self.smallBytes { entry.contents = .bytes(try reader.read(size)) }
+        if size <= Self.smallBytes { entry.contents = .bytes(try read(size)) }
         let length = entry.encoded.count
         if self.entries.count == RestoredEntry.maxCount || self.commandBytes + length > MountRequest.maxBytes / 2
             || self.partCount + size / partBytes >= maxParts
@@ -50,15 +55,15 @@ struct BucketLoader {
         }
         let isSparse = entry.file?.status?.holeBytes ?? 0 > 0
         if size > Self.smallBytes {
-            entry.contents = try self.store(size, inPartsOf: partBytes, isSparse: isSparse, from: reader)
+            entry.contents = try self.store(size, inPartsOf: partBytes, isSparse: isSparse, read: read)
         }
         self.entries.append(entry)
         self.commandBytes += length
     }
 
-    private mutating func store(_ size: Int, inPartsOf partBytes: Int, isSparse: Bool, from reader: SpaceReader) throws
-        -> ContentSource
-    {
+    private mutating func store(
+        _ size: Int, inPartsOf partBytes: Int, isSparse: Bool, read: (Int) throws -> [UInt8]
+    ) throws -> ContentSource {
         if self.upload == nil,
             case .begun(let upload) = try self.bucket.call(.send(.beginUpload(key: Self.uploadKey, metadata: [])))
         {
@@ -69,7 +74,7 @@ struct BucketLoader {
         for offset in stride(from: 0, to: size, by: partBytes) {
             self.partCount += 1
             let part = ContentDestination.part(upload: upload, key: Self.uploadKey, number: UInt16(self.partCount))
-            let bytes = try reader.read(min(partBytes, size - offset))
+            let bytes = try read(min(partBytes, size - offset))
             if isSparse, bytes.allSatisfy({ $0 == 0 }) {
                 self.unsent.append((.send(.write(.zeros(UInt64(bytes.count)), to: part, .none, metadata: [])), []))
             } else {

@@ -8,7 +8,7 @@ struct BucketRestorer {
     typealias Settings = [(name: [UInt8], value: [UInt8])]
 
     /// Where a bucket keeps its access keys, among its settings.
-    private static let accessKeyPrefix = Array("key/".utf8)
+    static let accessKeyPrefix = Array("key/".utf8)
 
     private let bucket: BucketClient
     private let reader: SpaceReader

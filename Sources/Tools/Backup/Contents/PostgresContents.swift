@@ -83,8 +83,18 @@ struct PostgresContents: SpaceContents {
 }
 
 extension ClusterClient {
-    /// The first few. No WAL has their rows.
-    package func unloggedTables(in space: String) throws -> [String] {
+    /// A phrase for a space that has any. No WAL has their rows.
+    ///
+    /// - Parameter name: by which the operator knows the space.
+    package func caveatOfUnloggedTables(in space: String, named name: String) -> String? {
+        let tables = (try? self.unloggedTables(in: space)) ?? ["any that it has"]
+        guard !tables.isEmpty else { return nil }
+        return "the unlogged tables of '\(name)' come back empty: \(tables.joined(separator: ", "))"
+            .escapedForTerminal()
+    }
+
+    /// The first few.
+    private func unloggedTables(in space: String) throws -> [String] {
         try self.retrying {
             var names: [String] = []
             try PostgresContents(cluster: self, name: space).connect(60_000, forSQL: true).copyOut(

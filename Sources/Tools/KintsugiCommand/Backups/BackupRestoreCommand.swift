@@ -49,6 +49,7 @@ extension BackupCommand {
             let cluster = try self.target.backupClient()
             var warnings: [String] = []
             func warn(_ warning: String) {
+                guard !warnings.contains(warning) else { return }
                 warnings.append(warning)
                 note("Warning: \(warning).")
             }
@@ -139,7 +140,6 @@ extension BackupCommand {
             return try self.summary(of: choice.manifest, sources, failures: failures + choice.gaps)
         }
 
-        /// Serves the moment from a temporary node, and restores an ordinary backup of that.
         private func restoreMoment(
             from origin: BackupTarget, _ repository: Repository, into cluster: ClusterClient,
             warn: @escaping (String) -> Void
@@ -153,28 +153,67 @@ extension BackupCommand {
                 warn("the archive fails, so the latest writes that this restore replaces cannot be restored afterwards")
             }
             let scratch = try Scratch(in: self.scratch.scratch)
+            let kinds = try self.installableKinds(of: plan, from: repository, in: cluster)
             return try withInterruptibleProgress { progress in
-                let (past, copy) = try origin.whileReading(plan.backups) {
-                    let node = try TemporaryNode(plan, for: .reading, from: repository, in: scratch, progress: progress)
-                    node.caveats().forEach(warn)
-                    return (node.past, try node.backUp())
+                let reading = PastMoment.Reading(
+                    plan: plan, repository: repository, scratch: scratch, progress: progress, warn: warn)
+                return try origin.whileReading(plan.backups) {
+                    try self.restore(PastMoment(reading, installing: kinds), by: reading, into: cluster)
                 }
-                if self.id == nil, try !copy.manifest.spaces.contains(where: copy.repository.holdsData) {
-                    try self.refuseIfOthersMayHoldData(than: plan, in: repository)
-                }
-                let sources = try copy.manifest.spaces.map {
-                    try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
-                }
-                var job = self.job(sources, of: copy.manifest, from: copy.repository, into: cluster)
-                let failures = try withExtendedLifetime(scratch) { try job.run(progress: progress, warn: warn) }
-                let ends = sources.compactMap { source in past.ends.first { $0.name == source.space.definition.name } }
-                self.record(ends.filter { job.restored.contains(self.newName ?? $0.name) }, in: cluster, warn: warn)
-                var summary = try self.summary(
-                    of: copy.manifest, sources, failures: failures + past.warnings + copy.manifest.gaps)
-                summary.id = "\(plan.parts[0].backup.name.id)"
-                summary.as_of = ends.map(SpaceMoment.init)
-                return summary
             }
+        }
+
+        private func restore(_ past: PastMoment, by reading: PastMoment.Reading, into cluster: ClusterClient) throws
+            -> Summary
+        {
+            if self.id == nil, try !past.holdsData() {
+                try self.refuseIfOthersMayHoldData(than: reading.plan, in: reading.repository)
+            }
+            var sources = try self.sources(in: past.manifest)
+            for at in sources.indices { sources[at].replayed = past.replay(of: sources[at].space) }
+            var losses = past.losses + past.manifest.gaps
+            var job = self.job(sources, of: past.manifest, from: past.repository, into: cluster)
+            job.dump = { names in
+                let dump = try reading.dump(names)
+                losses += (dump.past.warnings + dump.manifest.gaps).filter { !past.losses.contains($0) }
+                return (try self.sources(in: dump.manifest), dump.repository)
+            }
+            let failures = try withExtendedLifetime(reading.scratch) {
+                try job.run(progress: reading.progress, warn: reading.warn)
+            }
+            let ends = sources.compactMap { source in past.ends.first { $0.name == source.space.definition.name } }
+            let restored = ends.filter { job.restored.contains(self.newName ?? $0.name) }
+            self.record(restored, in: cluster, warn: reading.warn)
+            var summary = try self.summary(of: past.manifest, sources, failures: failures + losses)
+            summary.id = "\(reading.plan.parts[0].backup.name.id)"
+            summary.as_of = ends.map(SpaceMoment.init)
+            return summary
+        }
+
+        private func sources(in manifest: Manifest) throws -> [RestoreSource] {
+            try manifest.spaces.map {
+                try RestoreSource($0, as: self.newName, prefix: self.prefix, isChosen: self.id != nil)
+            }
+        }
+
+        /// Those that the cluster takes as they were replayed. The others are dumped by a temporary node.
+        private func installableKinds(
+            of plan: ReplayPlan, from repository: Repository, in cluster: ClusterClient
+        ) throws -> Set<SpaceKind> {
+            guard self.prefix == nil, try cluster.ask(.node(.list), for: NodeList.self).canInstall else { return [] }
+            let others: Set<SpaceKind> = [.cache, .database, .files]
+            // The nodes read PostgreSQL's files from their schedule's target, which may have another path on this machine.
+            let schedule = try cluster.ask(.backup(.status), for: BackupStatus.self).schedule
+            guard plan.spaces.contains(where: { $0.kind == .postgres }), schedule?.encrypted == true,
+                try cluster.history()?.includes(plan.archive.name) == true
+            else { return others }
+            // Only a dump shows whether it is empty, in which case another history may be the one that is meant.
+            let hasRivals =
+                try self.id == nil
+                && !repository.alternatives(
+                    to: plan.archive.name.series, for: self.space, holdsData: repository.holdsData
+                ).isEmpty
+            return hasRivals ? others : others.union([.postgres])
         }
 
         private func refuseIfOthersMayHoldData(than plan: ReplayPlan, in repository: Repository) throws {

@@ -207,10 +207,11 @@ struct ServeCommand: AsyncParsableCommand {
         let maxMemory = isTemporary ? 2 * MemoryLimit.ofProcess : settings.bytes(.maxMemory) ?? Self.halfOfMemory()
         let postgresPrograms = settings.text(.postgresBin).map(KeptSettings.anchored)
         let pageCacheBytes = isTemporary ? Self.temporaryPageCacheBytes : nil
+        let archive = OwnArchive()
         let stock = StockPostgresService(
             programs: postgresPrograms,
             address: settings.text(.postgresPeerListen).flatMap(HostPort.init).map { ($0.host, $0.port) },
-            runsJobs: !isTemporary)
+            runsJobs: !isTemporary, archive: archive)
         let services: [any Service] = [
             RedisService(address: (redis.host, redis.port), maxClients: Self.clients(settings.number(.maxClients)))
                 .withDiscovery(settings, hosts: hosts),
@@ -252,7 +253,7 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.addTLS(settings, founding: founding)
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
-        configuration.addBackupScheduler(redis: redis, postgresPrograms: postgresPrograms)
+        configuration.addBackupScheduler(redis: redis, archive: archive, postgresPrograms: postgresPrograms)
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

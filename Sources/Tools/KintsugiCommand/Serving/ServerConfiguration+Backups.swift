@@ -12,8 +12,9 @@ extension ServerConfiguration {
     ///
     /// - Parameter redis: where this node listens. Until it serves, its directory has the address of an earlier run, which in
     ///   a recovered copy is that of the original.
-    mutating func addBackupScheduler(redis: HostPort, postgresPrograms: String?) {
+    mutating func addBackupScheduler(redis: HostPort, archive: OwnArchive, postgresPrograms: String?) {
         guard let monitor = self.monitor else { return }
+        archive.follow { monitor.snapshot?.backups.secrets ?? [] }
         let (openConsole, directory, password, hasTLS) = (self.onOpen, self.directory, self.password, self.tls != nil)
         self.onOpen = { logger in
             try await openConsole?(logger)
