@@ -44,6 +44,12 @@ final class LocalStore: MountStore, @unchecked Sendable {
         }
     }
 
+    /// With one entry at the end.
+    func skip(seconds: UInt64) {
+        self.time += seconds * 1000
+        _ = self.enter(.release)
+    }
+
     /// As a node that starts from a checkpoint.
     func restart() throws {
         let machine = FilesMachine(hashKey: Self.hashKey, feedOrigin: self.time)
@@ -146,6 +152,8 @@ final class Kernel {
     let files: MountedSpace
     let notices = Notices()
     let clock = Clock()
+    /// Writes a mapping's first page back, when the mount next has the kernel drop it.
+    var dirtyFirstPage: (() -> Void)?
 
     /// It moves only when a test or the mount sleeps.
     final class Clock: Sendable {
@@ -186,15 +194,17 @@ final class Kernel {
 
     func call(_ opcode: fuse_opcode, _ node: UInt64, _ body: [UInt8] = []) throws(PosixError) -> [UInt8] {
         var reply = Self.request(opcode, node, body).withUnsafeBytes { self.files.answer(FuseRequest($0)!) }
-        if case .later(let work) = reply { reply = work { true } }
-        while case .after(let notice, let finish) = reply {
-            self.files.notify(notice)
-            reply = finish()
-        }
-        switch reply {
-        case .none, .later, .after: return []
-        case .failure(let code): throw PosixError(code)
-        case .bytes(let bytes): return bytes
+        while true {
+            switch reply {
+            case .later(let work): reply = work { true }
+            case .after(let notice, let finish):
+                self.files.notify(notice)
+                if case .firstPage = notice { self.dirtyFirstPage.take()?() }
+                reply = finish()
+            case .none: return []
+            case .failure(let code): throw PosixError(code)
+            case .bytes(let bytes): return bytes
+            }
         }
     }
 

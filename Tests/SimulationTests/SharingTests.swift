@@ -9,6 +9,11 @@ import Testing
         #expect(reports.contains { $0.fencedWrites > 0 && $0.outages > 0 })
     }
 
+    @Test func lingeringLocksAreResumedUnlessAnotherMountHasTakenOne() throws {
+        let reports = try (1...12).map { try SharingWorld(seed: $0, keepsLocks: true).run() }
+        #expect(reports.contains { $0.resumedLeases > 0 && $0.fencedWrites > 0 })
+    }
+
     @Test(arguments: SharingBug.allCases)
     func aPlantedBugIsCaught(bug: SharingBug) {
         let expected: SharingViolation =

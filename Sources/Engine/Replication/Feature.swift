@@ -87,6 +87,8 @@ package enum Feature: Sendable {
     case commonMoments
     /// A cache installs its contents in one step, and a space of kind `postgres` can begin with the archive's files.
     case installs
+    /// The locks of a mount's lease can outlast it, and a mount's root keeps its owner and mode.
+    case lingeringLocks
 
     /// The protocol version that introduced it.
     @inlinable
@@ -108,7 +110,8 @@ package enum Feature: Sendable {
         case .crashContainment, .meteredScripts, .histories, .boundMounts, .slowDisks, .postgresUpgrades,
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
-        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs:
+        case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
+            .lingeringLocks:
             10
         }
     }

@@ -29,7 +29,7 @@ internal import Replication
 //     d ~directory(8) 0            DirectoryAttributes of an object that the directory has lost
 //     N inode(8) file(8)           place (directory, name) of a link of a tracked inode
 //     P directory(8)               place of a directory that was renamed, or has had such a directory or link below it
-//     S lease(8)                   end of the current period, periods left, number of holds, reported mark
+//     S lease(8)                   LeaseRecord
 //     E time(8) lease(8)           the same leases by the end of their period
 //     H lease(8) inode(8)          serial of a hold
 //     O inode(8) lease(8)          the same holds by inode

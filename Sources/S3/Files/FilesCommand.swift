@@ -207,7 +207,7 @@ package enum FilesCommand: Hashable, Sendable {
         case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
         case .pin, .write(_, .copy, _, _): Feature.agreeingFiles.version
-        case .leased(_, let command): (command.needsChangeFeed ? Feature.mountFeed : Feature.inodes).version
+        case .leased(_, let command): command.feature.version
         case .write(let source, _, _, _) where source.hasRoute: Feature.mountFeed.version
         case .numbered(_, let command): max(Feature.mountSessions.version, command.version)
         case .write(let source, _, _, _) where source.needsInodes: Feature.inodes.version

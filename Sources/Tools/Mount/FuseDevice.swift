@@ -129,7 +129,7 @@ package final class FuseDevice: Sendable {
     package func notify(_ notice: FuseNotice) {
         switch notice {
         case .attributes, .end, .size, .surplus: self.tell(notice)
-        case .contents: self.notices.add(notice)
+        case .contents, .firstPage: self.notices.add(notice)
         case .names: self.nameNotices.add(notice)
         }
     }
@@ -138,6 +138,7 @@ package final class FuseDevice: Sendable {
         switch notice {
         case .attributes(let node): self.invalidate(node, from: -1)
         case .contents(let node): self.invalidate(node, from: 0)
+        case .firstPage(let node): self.invalidate(node, from: 0, length: 1)
         case .names(let names): for name in names { self.invalidate(name, flags: Self.expireOnly) }
         case .surplus(let names): for name in names { self.invalidate(name, flags: 0) }
         case .end(let node, let offset, let byte):
@@ -163,8 +164,9 @@ package final class FuseDevice: Sendable {
         self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_ENTRY.rawValue), what + name.name + [0])
     }
 
-    private func invalidate(_ node: UInt64, from offset: Int64) {
-        let what = fuse_notify_inval_inode_out(ino: node, off: offset, len: 0)
+    /// - Parameter length: 0 for all that follows.
+    private func invalidate(_ node: UInt64, from offset: Int64, length: Int64 = 0) {
+        let what = fuse_notify_inval_inode_out(ino: node, off: offset, len: length)
         self.write(id: 0, error: Int32(FUSE_NOTIFY_INVAL_INODE.rawValue), [UInt8](value: what))
     }
 }

@@ -129,9 +129,10 @@ struct KernelInodes {
     }
 
     /// The file's other inodes that may have writable mappings.
-    func writers(of node: Node, beside id: UInt64) -> [UInt64] {
-        self.ids(of: node).filter { $0 != id && self.inodes[$0]?.pageWriters != 0 }
-    }
+    func writers(of node: Node, beside id: UInt64) -> [UInt64] { self.pageWriters(of: node).filter { $0 != id } }
+
+    /// The inodes that have a descriptor that can write through their pages.
+    func pageWriters(of node: Node) -> [UInt64] { self.ids(of: node).filter { self.inodes[$0]?.pageWriters != 0 } }
 
     /// Whether the file is open for writing, and this name, or else any, has led to it all along.
     func mayBeMapped(_ node: Node, as name: Name? = nil) -> Bool {

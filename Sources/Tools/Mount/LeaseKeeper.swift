@@ -21,6 +21,8 @@ final class LeaseKeeper: Sendable {
         var idleTicks = 0
         /// Of the last ticks, oldest first.
         var marks: [UInt64] = []
+        /// How often a lease was resumed.
+        var resumptions = 0
     }
 
     /// A change was refused because its lease has ended. Programs get `EIO`.
@@ -33,6 +35,8 @@ final class LeaseKeeper: Sendable {
     private let state = Mutex(State())
     /// Held while leftovers are cleared.
     private let clearing = Lock()
+    /// Held while a lease is resumed.
+    private let resuming = Lock()
 
     init(_ store: FeedFollower, report: @escaping @Sendable (String) -> Void) {
         self.store = store
@@ -49,8 +53,9 @@ final class LeaseKeeper: Sendable {
         let lease = lease ?? self.lease.fence
         var request = MountRequest.send(.leased(lease, command))
         if case .patch(let patch) = command { request = .patch(lease: lease, patch) }
-        let reply = try self.store.carryOut(request, data).reply
-        try self.checkIsAlive(lease, by: reply)
+        let reply = try self.carryOut(under: lease) { () throws(PosixError) in
+            try self.store.carryOut(request, data).reply
+        }
         if reply == .refused(.limitReached) {
             switch command {
             case .lock: throw PosixError(ENOLCK)
@@ -62,7 +67,34 @@ final class LeaseKeeper: Sendable {
         return try Space.checked(reply)
     }
 
-    func checkIsAlive(_ lease: UInt64, by reply: FilesReply) throws(PosixError) {
+    /// Repeats a request that finds its lease run out, if that can be resumed.
+    func carryOut(under lease: UInt64, _ request: () throws(PosixError) -> FilesReply) throws(PosixError) -> FilesReply
+    {
+        let resumptions = self.state.withLock { $0.resumptions }
+        var reply = try request()
+        if reply == .refused(.leaseEnded), try self.resume(lease, unlessDoneSince: resumptions) {
+            reply = try request()
+        }
+        try self.checkIsAlive(lease, by: reply)
+        return reply
+    }
+
+    /// - Returns: false if a lock is lost, or there is none to keep.
+    private func resume(_ lease: UInt64, unlessDoneSince resumptions: Int) throws(PosixError) -> Bool {
+        try self.resuming.withLock { () throws(PosixError) in
+            guard self.state.withLock({ $0.resumptions }) == resumptions else { return true }
+            let known = self.lease
+            guard known.mayResume(lease) else { return false }
+            // This comes first, because a request that fails may still take effect.
+            self.state.withLock { $0.files.lapse { !known.owners(of: $0).isEmpty } }
+            guard try self.store.carryOut(.send(.leased(lease, .resumeLease)), []).reply == .done else { return false }
+            self.state.withLock { $0.resumptions += 1 }
+            self.report("the lease had run out, but no other mount has needed its locks: nothing is lost")
+            return true
+        }
+    }
+
+    private func checkIsAlive(_ lease: UInt64, by reply: FilesReply) throws(PosixError) {
         guard reply == .refused(.leaseEnded) else { return }
         let isNews = self.state.withLock { state in
             let wasKnown = state.lease.hasLostLocks
@@ -133,10 +165,30 @@ final class LeaseKeeper: Sendable {
 
     // MARK: Locks
 
+    /// Asks the cluster to let the lease's locks linger, once for each lease.
+    ///
+    /// - Returns: false if its agreed version cannot do that.
+    func beginKeepingLocks() throws(PosixError) -> Bool {
+        try self.withLease { lease throws(PosixError) in try self.keepLocks(of: lease) }
+    }
+
+    @discardableResult
+    private func keepLocks(of lease: UInt64) throws(PosixError) -> Bool {
+        if let known = self.lease.keepsLocks { return known }
+        var keepsLocks = true
+        do throws(PosixError) { try self.send(.keepLocks, under: lease) } catch {
+            guard error.code == EOPNOTSUPP else { throw error }
+            keepsLocks = false
+        }
+        self.state.withLock { $0.lease.learn(keepsLocks: keepsLocks, of: lease) }
+        return keepsLocks
+    }
+
     /// - Returns: the file as it was at the grant; nil if another lock is in the way.
     func lock(_ wanted: FileLock, on address: InodeAddress) throws(PosixError) -> FileDescription? {
         try self.clearLeftovers()
         return try self.withLease { lease throws(PosixError) -> FileDescription? in
+            try self.keepLocks(of: lease)
             if !self.reopen(address.inode) {
                 _ = try self.hold(address.inode, under: lease) { .open(address, serial: $0, byName: false) }
             }
@@ -144,6 +196,8 @@ final class LeaseKeeper: Sendable {
             lock.lease = lease
             let reply: FilesReply
             do throws(PosixError) { reply = try self.send(.lock(inode: address.inode, lock), under: lease) } catch {
+                // The lease was resumed just now, without its hold on this file. The next attempt takes a new one.
+                if error.code == ESTALE, self.hasLapsed(address.inode) { throw Self.ended }
                 // It may have been granted. If the owner has other locks here, it goes when they close the file.
                 if error.isUncertain {
                     let isFirst = !self.lease.owners(of: address.inode).contains(lock.owner)
@@ -189,7 +243,7 @@ final class LeaseKeeper: Sendable {
             while let leftover = self.state.withLock({ $0.leftovers.first }) {
                 switch leftover {
                 case .commit(let tag): _ = try self.store.resolve(tag)
-                case .locks(let owner, let inode): try self.sendUnlock(FileLock(owner, .unlocked), on: inode)
+                case .locks(let owner, let inode): try self.sendUnlock(FileLock(unlockingAllOf: owner), on: inode)
                 case .holds(let holds, let lease):
                     do throws(PosixError) { try self.send(.release(holds), under: lease) } catch {
                         if error != Self.ended { throw error }

@@ -53,12 +53,23 @@ extension MountedSpace {
         let isUrgent = self.hasLease && change.valid & UInt32(FATTR_MODE | FATTR_UID | FATTR_GID) != 0
         if node.image?.isChanged == true, !isUrgent { return }
         defer { node.newFields = node.image?.isChanged == true ? oldFields : [] }
-        // The space's own directory has no place for them: they last as long as the mount.
-        guard node !== self.tree.root else { return }
-        do throws(PosixError) { try self.commit(node) } catch {
+        do throws(PosixError) {
+            if node === self.tree.root { try self.commitRoot(node) } else { try self.commit(node) }
+        } catch {
             node.attributes = old
             throw error
         }
+    }
+
+    /// The root's times last as long as the mount. So do its owner and mode before version 10.
+    private func commitRoot(_ root: Node) throws(PosixError) {
+        let lines = root.attributes.lines(of: root.newFields.intersection([.mode, .user, .group]))
+        guard self.hasLease, !lines.isEmpty else { return }
+        do throws(PosixError) { try self.keeper.send(.describeRoot(lines)) } catch {
+            guard error.code == EOPNOTSUPP else { throw error }
+            self.report("the owner and mode of the root last only until it is unmounted: upgrade all nodes")
+        }
+        root.changed = self.tree.tick()
     }
 
     private func setAttributes(_ change: fuse_setattr_in, of node: Node) {

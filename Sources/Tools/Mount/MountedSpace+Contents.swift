@@ -89,6 +89,7 @@ extension MountedSpace {
             && ExtendedAttributes.value(of: Array("security.capability".utf8), in: node.file?.metadata ?? []) == nil
         let writesPages = isWriter && !(isDirect && Int32(bitPattern: flags) & O_ACCMODE == O_WRONLY)
         if writesPages, self.kernel[id]?.size.end == nil { self.prepareSize(of: node, id) }
+        if writesPages, !self.mayBeMapped(node) { node.mapping.begin(with: node.file?.metadata ?? []) }
         self.kernel.with { inodes in
             inodes[id]?.openCount += 1
             if writesPages { inodes[id]?.pageWriters += 1 }
@@ -193,7 +194,8 @@ extension MountedSpace {
             if closed?.writesPages == true { inodes[id]?.pageWriters -= 1 }
         }
         node.lock.withLock {
-            let owners = node.lockHandles.filter { $0.value == handle }.map(\.key)
+            var owners = node.lockHandles.filter { $0.value == handle }.map(\.key)
+            if self.hasClaim(on: node), !self.mayBeMapped(node) { owners.append(SharedMapping.claim.owner) }
             if node.openCount == 1 {
                 self.finish(node, unlocking: owners)
             } else if isWriter || !self.closeReader(of: node, unlocking: owners) {
@@ -230,6 +232,7 @@ extension MountedSpace {
         for _ in 0..<10 {
             // What is here is taken at once; the rest is fetched while others may write.
             let (file, isWhole, pieces, memory) = try node.lock.withLock { () throws(PosixError) in
+                try self.placeAppendedBytes(of: node, before: offset &+ UInt64(size))
                 guard let image = node.image else { throw PosixError(EBADF) }
                 let pieces = image.pieces(in: offset..<offset &+ UInt64(size))
                 self.kernel.with { inodes in
@@ -260,6 +263,19 @@ extension MountedSpace {
             }
         }
         throw PosixError(ESTALE)
+    }
+
+    /// Appended bytes get their offset from the log, so they are committed before anybody reads them; with the node's lock.
+    ///
+    /// 1. A program appends a line, and `tail` reads it at the end of this mount's image.
+    /// 2. Another mount's line is committed first, and takes that offset.
+    /// 3. `tail` goes on behind it. It misses the other line, and shows the first one again.
+    private func placeAppendedBytes(of node: Node, before end: UInt64) throws(PosixError) {
+        guard let appended = node.image?.appended, appended < end else { return }
+        do throws(PosixError) { try self.commit(node) } catch {
+            // Files stay readable in a full bucket.
+            guard error.code == ENOSPC else { throw error }
+        }
     }
 
     /// Nil for what only the cluster has; with the node's lock.
@@ -462,6 +478,7 @@ extension MountedSpace {
         node.image?.revert(to: node.file?.size ?? 0)
         node.uncertainCommit = nil
         node.fence = nil
+        node.mapping.hasUncommittedWrites = false
         node.newFields = []
         node.dirtyRounds = 0
     }

@@ -114,11 +114,10 @@ extension MountedSpace {
     ///
     /// - Parameter reads: small contents come with the answer, unless the kernel has them.
     func confirmOpen(_ node: Node, byName: Bool, reads: Bool, under lease: UInt64?) throws(PosixError) {
-        if let lease { try self.keeper.open(self.tree.address(of: node), under: lease) }
         let known = reads && self.tree.openCount < Self.maxPrefetched ? node.cachedVersion : nil
         let status = FeedWant.status(self.address(of: node), byName: byName, contentsUnless: known)
-        let findings = try self.feed.ask([status] + (lease.map { [.lease($0)] } ?? []))
-        if let lease { try self.keeper.checkIsAlive(lease, by: findings[1]) }
+        let findings =
+            if let lease { try self.ask(status, opening: node, under: lease) } else { try self.feed.ask([status]) }
         let file = try Space.file(in: Space.checked(findings[0]))
         self.learn(file, node)
         if case .object(_, _, _, let pieces) = findings[0], case .bytes(let bytes)? = pieces.first,
@@ -126,6 +125,16 @@ extension MountedSpace {
         {
             node.prefetched = (file.number, bytes)
         }
+    }
+
+    private func ask(_ status: FeedWant, opening node: Node, under lease: UInt64) throws(PosixError) -> [FilesReply] {
+        var findings: [FilesReply] = []
+        _ = try self.keeper.carryOut(under: lease) { () throws(PosixError) in
+            try self.keeper.open(self.tree.address(of: node), under: lease)
+            findings = try self.feed.ask([status, .lease(lease)])
+            return findings[1]
+        }
+        return findings
     }
 
     /// Programs open a directory also to sync it or to work in it, so a large one is listed only when it is read.

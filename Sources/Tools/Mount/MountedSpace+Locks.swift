@@ -22,7 +22,7 @@ extension MountedSpace {
         return out
     }
 
-    private func conflict(with wanted: FileLock, on node: Node) throws(PosixError) -> FileLock? {
+    func conflict(with wanted: FileLock, on node: Node) throws(PosixError) -> FileLock? {
         var lock = wanted
         lock.lease = self.keeper.lease.number ?? MountLease.unfenced
         guard case .inode(.conflict(let other)) = try self.space.ask(.inode(.conflict(inode: node.number, lock))) else {
@@ -57,12 +57,38 @@ extension MountedSpace {
         if !addsToOthers { node.exclusiveOwners.remove(lock.owner) }
         guard let file = try self.keeper.lock(lock, on: self.address(of: node)) else {
             // As on Linux: two who convert their shared locks do not wait for each other.
-            if lock.owner.isFlock { try self.keeper.unlock(FileLock(lock.owner, .unlocked), on: node.number) }
+            if lock.owner.isFlock { try self.keeper.unlock(FileLock(unlockingAllOf: lock.owner), on: node.number) }
             return false
         }
+        if try self.isRefused(lock, on: node, file) { throw PosixError(EBUSY) }
         if lock.mode == .exclusive { node.exclusiveOwners.insert(lock.owner) }
         self.learn(file, node)
+        node.mapping.notePagesAreFresh(with: file.metadata)
         return true
+    }
+
+    /// Gives back a lock that was just granted, if another machine uses the file as shared memory or may do so.
+    private func isRefused(_ lock: FileLock, on node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
+        let isMapped = try? self.isMappedElsewhere(node, file)
+        guard isMapped != false else { return false }
+        try self.keeper.unlock(FileLock(lock.owner, .unlocked, lock.range), on: node.number)
+        guard isMapped != nil else { throw PosixError(EIO) }
+        self.report("cannot lock \(self.path(of: node)): another machine uses it as shared memory")
+        return true
+    }
+
+    func answerLock(_ lock: FileLock, on node: Node, by handle: UInt64, waits: Bool) -> FuseReply {
+        .later { isInterrupted in
+            do throws(PosixError) {
+                guard lock.mode != .unlocked else {
+                    try self.names.with(alone: false) { () throws(PosixError) in try self.unlock(lock, on: node) }
+                    return .done
+                }
+                try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
+            } catch { return Self.failure(error) }
+            let ids = self.kernel.with { $0.openIDs(of: node) }
+            return ids.reduce(FuseReply.done) { self.refreshingPages(of: node, $1, then: $0) }
+        }
     }
 
     func unlock(_ range: FileLock, on node: Node) throws(PosixError) {
@@ -87,7 +113,7 @@ extension MountedSpace {
         node.forgetLocks(of: owners)
         if !holders.isEmpty { try? self.commit(node) }
         for owner in holders {
-            do throws(PosixError) { try self.keeper.unlock(FileLock(owner, .unlocked), on: node.number) } catch {
+            do throws(PosixError) { try self.keeper.unlock(FileLock(unlockingAllOf: owner), on: node.number) } catch {
                 self.keeper.leave(.locks(owner, inode: node.number))
             }
         }
@@ -100,7 +126,7 @@ extension MountedSpace {
         let holders = owners.filter(self.keeper.lease.owners(of: node.number).contains)
         do throws(PosixError) {
             try self.commit(node)
-            for owner in holders { try self.keeper.unlock(FileLock(owner, .unlocked), on: node.number) }
+            for owner in holders { try self.keeper.unlock(FileLock(unlockingAllOf: owner), on: node.number) }
         } catch {
             if !holders.isEmpty { self.discard(node, error) }
             for owner in holders { self.keeper.leave(.locks(owner, inode: node.number)) }

@@ -15,7 +15,9 @@ extension MountedSpace {
                 self.report("changes to a mapping of \(self.path(of: node)) are lost: they could undo other writes")
                 throw PosixError(EIO)
             }
+            try self.admitMappedWrite(to: node)
             try self.prepare(.write, of: node)
+            node.mapping.hasUncommittedWrites = true
             let old = node.size
             if seen == [range], self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
                 node.image?.write(bytes, at: offset)

@@ -34,6 +34,8 @@ package enum FuseNotice: Hashable, Sendable {
     case attributes(node: UInt64)
     /// These, and the contents that it has in memory.
     case contents(node: UInt64)
+    /// The first page of its contents. The kernel writes it back first if a mapping has changed it.
+    case firstPage(node: UInt64)
     /// That the file was shorter: this is its last byte. It waits for requests, so none may send it.
     case end(node: UInt64, offset: UInt64, byte: UInt8)
     /// The same, for a file whose last byte a program may be writing. The size is not zero.
@@ -180,7 +182,7 @@ package final class MountedSpace: Sendable {
         throw PosixError(ESTALE)
     }
 
-    private static func failure(_ error: PosixError) -> FuseReply {
+    static func failure(_ error: PosixError) -> FuseReply {
         .failure(error == LeaseKeeper.ended ? EIO : error.code)
     }
 
@@ -247,17 +249,13 @@ package final class MountedSpace: Sendable {
             try self.setxattr(name, to: value, of: node, flags: flags)
             return .done
         case .testLock(let lock): return .value(try self.testLock(lock, on: node))
-        case .lock(let lock, _, _) where lock.mode == .unlocked:
+        case .lock(let lock, let handle, let waits):
+            let answer = self.answerLock(lock, on: node, by: handle, waits: waits)
+            if let probed = self.probingMappings(of: node, before: lock, then: answer) { return probed }
+            guard lock.mode == .unlocked else { return answer }
+            // An unlock waits for no other program, and must not be refused for lack of threads.
             try self.unlock(lock, on: node)
             return .done
-        case .lock(let lock, let handle, let waits):
-            return .later { isInterrupted in
-                do throws(PosixError) {
-                    try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
-                } catch { return Self.failure(error) }
-                let ids = self.kernel.with { $0.openIDs(of: node) }
-                return ids.reduce(FuseReply.done) { self.refreshingPages(of: node, $1, then: $0) }
-            }
         case .mknod(let name, let mode, let device):
             try self.checkWritable()
             return .value(try self.make(name, in: node, mode: mode, owner, device: device).entry)
@@ -441,6 +439,11 @@ package final class MountedSpace: Sendable {
         guard node.uncertainCommit == nil else { return }
         let new = self.attributes(of: file, isDirectory: node.isDirectory)
         if node === self.tree.root {
+            // Where the cluster has no owner or mode for the root, those of this mount stay.
+            let stored = Attributes(file.metadata, standard: node.attributes)
+            node.attributes.mode = stored.mode
+            node.attributes.user = stored.user
+            node.attributes.group = stored.group
             if file.status != node.file?.status {
                 node.attributes.modified = new.modified
                 node.attributes.changed = new.changed

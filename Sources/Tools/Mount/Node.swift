@@ -46,6 +46,7 @@ final class Node: @unchecked Sendable {
     var lockHandles: [FileLock.Owner: UInt64] = [:]
     /// Those among them whose locks may include an exclusive one.
     var exclusiveOwners: Set<FileLock.Owner> = []
+    var mapping = SharedMapping()
     /// How often the kernel's pages became stale.
     var foreignChanges = 0
     var openCount = 0

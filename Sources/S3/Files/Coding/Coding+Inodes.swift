@@ -5,12 +5,14 @@ extension InodeCommand {
     enum Kind: UInt8 {
         case beginLease = 30
         case renewLease, endLease, open, release, lock, create, patch, link, unlink, rename, beginReportingLease, report
+        case keepLocks, resumeLease, describeRoot
 
         /// These are bounded or free memory, so a full space can still be read and emptied.
         var isTakenWhenFull: Bool {
             switch self {
             case .beginLease, .renewLease, .endLease, .open, .release, .lock, .unlink, .beginReportingLease, .report:
                 true
+            case .keepLocks, .resumeLease, .describeRoot: true
             case .create, .patch, .link, .rename: false
             }
         }
@@ -33,6 +35,11 @@ extension InodeCommand {
                 out.append(littleEndian: claim.serial)
             }
         case .endLease: begin(.endLease)
+        case .keepLocks: begin(.keepLocks)
+        case .resumeLease: begin(.resumeLease)
+        case .describeRoot(let lines):
+            begin(.describeRoot)
+            out.append(lines: lines)
         case .open(let address, let serial, let byName):
             begin(.open)
             out.append(address: address)
@@ -81,6 +88,9 @@ extension InodeCommand {
             }
             self = .report(seen: mark, claims)
         case .endLease: self = .endLease
+        case .keepLocks: self = .keepLocks
+        case .resumeLease: self = .resumeLease
+        case .describeRoot: self = .describeRoot(try reader.lines())
         case .open: self = try .open(reader.inodeAddress(), serial: reader.word(), byName: reader.flag())
         case .release:
             self = .release(
@@ -225,7 +235,11 @@ extension [UInt8] {
             out.append(optional: write.offset)
             out += [UInt8](words: write.from, write.length)
         }
-        self.append(all: patch.lines) { out, line in
+        self.append(lines: patch.lines)
+    }
+
+    fileprivate mutating func append(lines: [MetadataLine]) {
+        self.append(all: lines) { out, line in
             out.append(string: line.name)
             out.append(line.value == nil ? 0 : 1)
             if let value = line.value { out.append(string: value) }
@@ -284,12 +298,18 @@ extension ByteReader {
         patch.writes = try self.all { reader throws(MalformedBytes) in
             try FilePatch.Write(at: reader.optional(UInt64.self), from: reader.word(), length: reader.word())
         }
-        patch.lines = try self.all { reader throws(MalformedBytes) in
+        patch.lines = try self.lines()
+        guard patch.writes.count <= FilePatch.maxWrites else { throw MalformedBytes("an invalid patch") }
+        return patch
+    }
+
+    fileprivate mutating func lines() throws(MalformedBytes) -> [MetadataLine] {
+        let lines = try self.all { reader throws(MalformedBytes) in
             MetadataLine(name: try reader.string(), value: try reader.flag() ? try reader.string() : nil)
         }
-        guard patch.writes.count <= FilePatch.maxWrites, patch.lines.count <= FilePatch.maxLines,
-            patch.lines.allSatisfy(\.isValid)
-        else { throw MalformedBytes("an invalid patch") }
-        return patch
+        guard lines.count <= FilePatch.maxLines, lines.allSatisfy(\.isValid) else {
+            throw MalformedBytes("invalid lines of metadata")
+        }
+        return lines
     }
 }

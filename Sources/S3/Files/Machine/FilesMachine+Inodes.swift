@@ -4,9 +4,12 @@ internal import Replication
 extension FilesMachine {
     func carryOut(_ command: InodeCommand, lease: UInt64, at time: WallTime) throws(FilesReply.Refusal) -> FilesReply {
         if command == .beginLease || command == .beginReportingLease { try self.beginLease(lease) }
+        if command == .resumeLease { try self.resumeLease(lease, at: time) }
         if lease != MountLease.unfenced { try self.renewLease(lease, at: time) }
         switch command {
-        case .beginLease, .renewLease: break
+        case .beginLease, .renewLease, .resumeLease: break
+        case .keepLocks: self[lease: lease]?.keepsLocks = true
+        case .describeRoot(let lines): return try self.describeRoot(lines)
         case .beginReportingLease: self.noteSeen(self.lastNumber, by: lease)
         case .report(let mark, let claims): return try self.report(claims, seen: mark, by: lease)
         case .endLease: self.endLease(lease)
@@ -101,7 +104,7 @@ extension FilesMachine {
         case .directory(let key, let after, let limit):
             let reply = try self.entries(of: key, in: names, after: after, limit: min(Int(limit), Self.maxListed))
             return self.withStatus(reply, in: names)
-        case .conflict(let inode, let lock): return .inode(.conflict(self.locks(on: inode).conflict(with: lock)))
+        case .conflict(let inode, let lock): return .inode(.conflict(self.conflict(with: lock, on: inode)))
         }
     }
 
@@ -137,6 +140,7 @@ extension FilesMachine {
         var description =
             file == 0 ? FileDescription(number: 0, size: 0, modified: self.created, tag: .none) : self.status(of: file)
         description.metadata = names.keptAttributes(of: directory).filling(description.metadata)
+        if directory == NameTree.root { description.metadata += self.rootAttributes }
         let own = names.status(of: directory)
         let changed = max(own.touched, description.status?.changed ?? self.created.nanoseconds)
         description.status = InodeStatus(inode: directory, links: own.links, changed: changed, touched: own.touched)

@@ -11,30 +11,8 @@ extension FilesMachine {
     /// Periods that are counted and holds that are released with one entry.
     private static let leaseWork = 256
 
-    private struct Lease {
-        var due: UInt64 = 0
-        /// 0: it has ended, and its holds are being released.
-        var periodsLeft = MountLease.periods
-        var holds: UInt64 = 0
-        /// Nil if it does not report.
-        var seen: UInt64?
-
-        /// The mark that displaced inodes wait for.
-        var awaited: UInt64? { self.periodsLeft > 0 ? self.seen : nil }
-
-        var encoded: [UInt8] {
-            [UInt8](words: self.due, self.periodsLeft, self.holds) + (self.seen.map { [UInt8](words: $0) } ?? [])
-        }
-    }
-
-    private subscript(lease number: UInt64) -> Lease? {
-        get {
-            self.map[Key.lease(number)].map {
-                Lease(
-                    due: $0.word(at: 0), periodsLeft: $0.word(at: 8), holds: $0.word(at: 16),
-                    seen: $0.count > 24 ? $0.word(at: 24) : nil)
-            }
-        }
+    subscript(lease number: UInt64) -> LeaseRecord? {
+        get { self.map[Key.lease(number)].map(LeaseRecord.init(_:)) }
         set {
             let old = self[lease: number]
             self.map[Key.lease(number)] = newValue?.encoded
@@ -48,25 +26,33 @@ extension FilesMachine {
         }
     }
 
-    /// O(leases).
     func beginLease(_ number: UInt64) throws(FilesReply.Refusal) {
         guard number != MountLease.unfenced, self[lease: number] == nil else { throw .malformed }
+        try self.checkRoomForLease()
+        self[lease: number] = LeaseRecord()
+    }
+
+    /// O(leases). Those that linger have a limit of their own, at which the oldest ends.
+    func checkRoomForLease() throws(FilesReply.Refusal) {
         var count = 0
-        self.forEach(in: Key.periods) { _, _ in
-            count += 1
+        var lingering: [UInt64] = []
+        self.forEach(in: Key.periods) { key, _ in
+            let number = Key.number(in: key, from: 9)
+            if self.lingers(number) { lingering.append(number) } else { count += 1 }
             return true
         }
         guard count < Self.maxLeases else { throw .limitReached }
-        self[lease: number] = Lease()
+        for number in lingering.dropLast(Self.maxLeases) { self.endLease(number) }
     }
 
     func renewLease(_ number: UInt64, at time: WallTime) throws(FilesReply.Refusal) {
-        guard let lease = self[lease: number], lease.periodsLeft > 0 else { throw .leaseEnded }
-        let due = time.nanoseconds + MountLease.periodNanoseconds
-        self[lease: number] = Lease(due: due, holds: lease.holds, seen: lease.seen)
+        guard var lease = self[lease: number], lease.isAlive else { throw .leaseEnded }
+        lease.due = time.nanoseconds + MountLease.periodNanoseconds
+        lease.periodsLeft = MountLease.periods
+        self[lease: number] = lease
     }
 
-    func isAlive(lease number: UInt64) -> Bool { self[lease: number]?.periodsLeft ?? 0 > 0 }
+    func isAlive(lease number: UInt64) -> Bool { self[lease: number]?.isAlive ?? false }
 
     func noteSeen(_ mark: UInt64, by number: UInt64) {
         guard var lease = self[lease: number] else { return }
@@ -75,7 +61,7 @@ extension FilesMachine {
     }
 
     func endLease(_ number: UInt64) {
-        self[lease: number] = self[lease: number].map { Lease(due: 0, periodsLeft: 0, holds: $0.holds) }
+        self[lease: number] = self[lease: number].map { LeaseRecord(due: 0, periodsLeft: 0, holds: $0.holds) }
     }
 
     var nextPeriod: (end: WallTime, lease: UInt64)? {
@@ -87,10 +73,13 @@ extension FilesMachine {
     func ageLeases(at time: WallTime) {
         for _ in 0..<Self.leaseWork {
             guard let (end, number) = self.nextPeriod, end <= time, var lease = self[lease: number] else { return }
-            if lease.periodsLeft > 0 {
+            if lease.isAlive {
                 lease.periodsLeft -= 1
-                if lease.periodsLeft > 0 { lease.due = time.nanoseconds + MountLease.periodNanoseconds }
+                if lease.isAlive { lease.due = time.nanoseconds + MountLease.periodNanoseconds }
+                if !lease.isAlive, lease.keepsLocks { lease.lingering = .releasing(from: 0) }
                 self[lease: number] = lease
+            } else if lease.lingering != nil {
+                self.linger(number, at: time)
             } else if let hold = self.firstKey(in: Key.holds(of: number)) {
                 self.removeHold(on: Key.number(in: hold, from: 9), of: number)
             } else {
@@ -125,7 +114,7 @@ extension FilesMachine {
         }
     }
 
-    private func removeHold(on inode: UInt64, of lease: UInt64) {
+    func removeHold(on inode: UInt64, of lease: UInt64) {
         self[lease: lease]?.holds -= 1
         self.map[Key.hold(lease, inode)] = nil
         self.map[Key.opener(inode, lease)] = nil
@@ -143,10 +132,13 @@ extension FilesMachine {
         guard self.map[Key.hold(wanted.lease, inode)] != nil, let link = self.links(of: inode, limit: 1).first else {
             throw .changed
         }
+        if let other = self.conflict(with: wanted, on: inode) { return .inode(.conflict(other)) }
         var table = self.locks(on: inode)
-        if let other = table.conflict(with: wanted) { return .inode(.conflict(other)) }
+        let outlived = table.conflicts(with: wanted).map(\.lease)
+        table.locks.removeAll { outlived.contains($0.lease) }
         table.set(wanted)
         guard table.locks.count <= LockTable.maxLocks else { throw .limitReached }
+        for lease in outlived { self.endLease(lease) }
         self.map[Key.locks(inode)] = table.encoded
         return .written(self.status(of: link.file))
     }

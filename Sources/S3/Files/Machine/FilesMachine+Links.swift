@@ -63,6 +63,7 @@ extension FilesMachine {
         let inode = record.inode.number ?? file
         guard let time = self.inodeTime, self.untrack(file, of: inode) else { return }
         if self.links(of: inode, limit: 1).isEmpty {
+            self.endLingeringLeases(on: inode)
             var orphan = record
             orphan.inode.number = inode
             let kept = self.newFile()

@@ -48,7 +48,9 @@ extension InodeCommand {
                 + Self.statusOfDirectory(of: newKey, newDirectory) + Self.name(newKey, in: newDirectory)
         case .patch(let patch) where patch.address.key.last == NameTree.slash: [.status(patch.address, byName: true)]
         case .patch(let patch): Self.name(patch.address.key, in: patch.address.route.map { $0.last ?? NameTree.root })
+        case .describeRoot: [.status(InodeAddress(NameTree.root, key: []), byName: true)]
         case .beginLease, .beginReportingLease, .renewLease, .report, .endLease, .open, .release, .lock: []
+        case .keepLocks, .resumeLease: []
         }
     }
 

@@ -29,6 +29,9 @@ package struct FileLock: Hashable, Sendable {
         self.process = process
     }
 
+    /// Its range includes those beyond the largest offset, which mounts use for themselves.
+    package init(unlockingAllOf owner: Owner) { self.init(owner, .unlocked, 0...UInt64.max) }
+
     fileprivate func hasOwner(of other: FileLock) -> Bool { self.lease == other.lease && self.owner == other.owner }
 
     fileprivate func touches(_ other: FileLock) -> Bool {
@@ -52,9 +55,9 @@ package struct LockTable: Sendable {
 
     package init() {}
 
-    func conflict(with wanted: FileLock) -> FileLock? {
-        guard wanted.mode != .unlocked else { return nil }
-        return self.locks.first {
+    func conflicts(with wanted: FileLock) -> [FileLock] {
+        guard wanted.mode != .unlocked else { return [] }
+        return self.locks.filter {
             !$0.hasOwner(of: wanted) && $0.owner.isFlock == wanted.owner.isFlock && $0.range.overlaps(wanted.range)
                 && ($0.mode == .exclusive || wanted.mode == .exclusive)
         }

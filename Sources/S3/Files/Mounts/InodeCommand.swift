@@ -1,3 +1,5 @@
+internal import Replication
+
 /// Names a file whatever becomes of its names, as long as it is open or has several. Otherwise `key` must still lead to it.
 package struct InodeAddress: Hashable, Sendable {
     package var inode: UInt64
@@ -63,6 +65,12 @@ package enum InodeCommand: Hashable, Sendable {
     /// outcome for each claim.
     case report(seen: UInt64, [Claim])
     case endLease
+    /// If the lease runs out, its locks are to linger (decision 0083).
+    case keepLocks
+    /// Brings back a lease whose locks have all lingered. It then holds only the files that it has locks on.
+    case resumeLease
+    /// Changes the owner or the mode of the root, and replies with its status.
+    case describeRoot([MetadataLine])
     /// Replies with the file.
     ///
     /// - byName: the key must name the file, even if the inode is known.
@@ -81,9 +89,16 @@ package enum InodeCommand: Hashable, Sendable {
     package static let maxReleased = 1000
     static let maxClaims = 128
 
-    var needsChangeFeed: Bool {
+    var feature: Feature {
         switch self {
-        case .beginLease, .renewLease, .endLease, .release, .lock: false
+        case .keepLocks, .resumeLease, .describeRoot: .lingeringLocks
+        default: self.needsChangeFeed ? .mountFeed : .inodes
+        }
+    }
+
+    private var needsChangeFeed: Bool {
+        switch self {
+        case .beginLease, .renewLease, .endLease, .release, .lock, .keepLocks, .resumeLease, .describeRoot: false
         case .beginReportingLease, .report: true
         case .open(let address, _, _): address.route != nil
         case .create(_, _, _, _, _, let directory), .unlink(_, let directory): directory != nil

@@ -15,6 +15,8 @@ package struct MountLease: Sendable {
     package private(set) var number: UInt64?
     /// The lease has ended, and programs have yet to give up its locks.
     package private(set) var hasLostLocks = false
+    /// Whether the cluster lets this lease's locks linger; nil until it was asked.
+    package private(set) var keepsLocks: Bool?
     private var locks: [UInt64: LockTable] = [:]
 
     package init() {}
@@ -24,12 +26,27 @@ package struct MountLease: Sendable {
 
     package func owners(of inode: UInt64) -> [FileLock.Owner] { self.locks[inode]?.locks.map(\.owner) ?? [] }
 
+    package func hasExclusiveLock(on inode: UInt64) -> Bool {
+        self.locks[inode]?.locks.contains { $0.mode == .exclusive } ?? false
+    }
+
+    /// Whether it is worth asking for this lease back, now that it has run out.
+    package func mayResume(_ number: UInt64) -> Bool {
+        self.number == number && self.keepsLocks == true && !self.locks.isEmpty && !self.hasLostLocks
+    }
+
+    package mutating func learn(keepsLocks: Bool, of number: UInt64) {
+        if self.number == number { self.keepsLocks = keepsLocks }
+    }
+
     package mutating func began(_ number: UInt64) { self.number = self.number ?? number }
 
     package mutating func ended(_ number: UInt64) {
         guard self.number == number else { return }
         self.hasLostLocks = !self.locks.isEmpty
-        if !self.hasLostLocks { self.number = nil }
+        guard !self.hasLostLocks else { return }
+        self.number = nil
+        self.keepsLocks = nil
     }
 
     /// Records a grant or a release.

@@ -177,7 +177,9 @@ package enum MountRequest: Hashable, Sendable {
     package var isUnknownToOlderNodes: Bool {
         switch self {
         case .send(.openSession), .ask(.locate), .ask(.savedDirectory), .ask(.changes), .capacity: true
-        case .ask, .read, .send, .store, .numbered, .patch, .following: false
+        case .send(.leased(_, .keepLocks)), .send(.leased(_, .describeRoot)): true
+        case .numbered(_, let request), .following(_, let request): request.isUnknownToOlderNodes
+        case .ask, .read, .send, .store, .patch: false
         }
     }
 

@@ -37,6 +37,11 @@ package struct OpenFiles: Sendable {
         self.uses[inode].map { $0.closedAtTick == nil && $0.lease != lease } ?? false
     }
 
+    /// The lease has run out. If it is resumed, it holds only the files that it has locks on.
+    package mutating func lapse(unless isLocked: (UInt64) -> Bool) {
+        for inode in self.uses.keys where !isLocked(inode) { self.uses[inode]?.lease = MountLease.unfenced }
+    }
+
     // MARK: Opening and closing
 
     /// Opens of one inode come one after the other.

@@ -11,6 +11,8 @@ final class SharingMount {
     private var pausedUntil: Nanoseconds = 0
     /// Since it asked for its lease. Only then may that end.
     private var hasPaused = false
+    /// The lease was resumed in this round, and so has lost its hold on the film.
+    private var wasResumed = false
     private var cachedCounter: UInt64?
 
     init(_ world: SharingWorld, _ session: MountSession) {
@@ -44,6 +46,13 @@ final class SharingMount {
                 self.beginRound()
             }
         }
+        if self.world.keepsLocks, self.lease.keepsLocks == nil {
+            return self.send(.keepLocks, under: lease) { reply in
+                if reply == .done { self.lease.learn(keepsLocks: true, of: lease) }
+                self.beginRound()
+            }
+        }
+        self.wasResumed = false
         self.open(SharingWorld.film, under: lease, holds: self.world.bug != .opensWithoutHold) { film in
             self.open(SharingWorld.counter, under: lease, holds: true) { counter in
                 self.increment(counter, under: lease) { self.read(film, under: lease) }
@@ -133,8 +142,9 @@ final class SharingMount {
             guard !self.isDone else { return }
             self.send(.release([Hold(film.inode, serial: 1)]), under: lease) { reply in
                 // The lease still lives, so it did during the read.
-                if reply == .done, case .refused = contents { throw SharingViolation.openFileGone }
-                self.beginRound()
+                if reply == .done, !self.wasResumed, case .refused = contents { throw SharingViolation.openFileGone }
+                guard self.world.keepsLocks, self.world.random.chance(1, in: 6) else { return self.beginRound() }
+                self.after(self.world.random.below(.seconds(120))) { self.beginRound() }
             }
         }
     }
@@ -160,11 +170,24 @@ final class SharingMount {
         let request = { try self.world.apply(.numbered(ticket, .leased(lease, command))) }
         self.retry(request) { reply in
             self.session.end(ticket)
+            if reply == .refused(.leaseEnded), command != .resumeLease, self.lease.mayResume(lease) {
+                return self.resume(lease) { isAlive in
+                    if isAlive { self.send(command, under: lease, done) } else { try done(reply) }
+                }
+            }
             if reply == .refused(.leaseEnded) {
                 guard self.hasPaused || lease != self.lease.number else { throw SharingViolation.liveLeaseEnded }
                 self.lease.ended(lease)
             }
             try done(reply)
+        }
+    }
+
+    private func resume(_ lease: UInt64, _ done: @escaping (_ isAlive: Bool) throws -> Void) {
+        self.wasResumed = true
+        self.send(.resumeLease, under: lease) { reply in
+            if reply == .done { self.world.report.resumedLeases += 1 }
+            try done(reply == .done)
         }
     }
 

@@ -9,6 +9,7 @@ package final class SharingWorld {
         package var fencedWrites = 0
         package var readsOfDeletedFiles = 0
         package var outages = 0
+        package var resumedLeases = 0
     }
 
     static let counter = Array("counter".utf8)
@@ -18,6 +19,8 @@ package final class SharingWorld {
     private static let hashKey = HashKey(ClusterID(high: 1, low: 2))
 
     let bug: SharingBug?
+    /// The mounts ask for their locks to linger, and rest now and then, so that not every lock is wanted.
+    let keepsLocks: Bool
     var random: Random
     var report = Report()
     private(set) var now = Nanoseconds.seconds(1)
@@ -28,8 +31,9 @@ package final class SharingWorld {
     private var hasQuorum = true
     private var values: Set<UInt64> = []
 
-    package init(seed: UInt64, bug: SharingBug? = nil) {
+    package init(seed: UInt64, keepsLocks: Bool = false, bug: SharingBug? = nil) {
         self.random = Random(seed: seed)
+        self.keepsLocks = keepsLocks
         self.bug = bug
     }
 
@@ -84,7 +88,7 @@ package final class SharingWorld {
         let bytes = command.encoded
         let replies = self.replicas.map { replica in
             var call = Call(time: WallTime(nanoseconds: self.now))
-            call.version = Feature.inodes.version
+            call.version = (self.keepsLocks ? Feature.lingeringLocks : Feature.inodes).version
             _ = bytes.withUnsafeBytes { replica.apply($0, &call) }
             replica.advance(&call)
             return call.reply

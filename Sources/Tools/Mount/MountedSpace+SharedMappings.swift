@@ -1,0 +1,57 @@
+import Files
+import Glibc
+import Locking
+
+/// Two machines cannot share memory, so only one at a time may use a file as shared memory (decision 0083).
+///
+/// FUSE reports no `mmap`. A mapping shows only when the kernel writes one of its pages back. If a program does that under its
+/// exclusive lock on the file, the lock protects the page. Otherwise the mount claims the file until it is closed.
+extension MountedSpace {
+    /// Admits a page from a mapping, or throws; with the node's lock.
+    func admitMappedWrite(to node: Node) throws(PosixError) {
+        let isLocked = self.keeper.lease.hasExclusiveLock(on: node.number) && node.mapping.runningProbes == 0
+        guard self.hasLease, !isLocked, !self.hasClaim(on: node), try self.keeper.beginKeepingLocks() else { return }
+        guard let file = try self.keeper.lock(SharedMapping.claim, on: self.address(of: node)) else {
+            throw self.refusal(ofMappedWriteTo: node, because: "another machine has it mapped for writing")
+        }
+        guard node.mapping.isStale(against: file.metadata) else { return }
+        try self.keeper.unlock(FileLock(unlockingAllOf: SharedMapping.claim.owner), on: node.number)
+        throw self.refusal(ofMappedWriteTo: node, because: "another machine has written to it through a mapping")
+    }
+
+    private func refusal(ofMappedWriteTo node: Node, because reason: String) -> PosixError {
+        self.report("changes to a mapping of \(self.path(of: node)) are refused: \(reason)")
+        return PosixError(EIO)
+    }
+
+    func hasClaim(on node: Node) -> Bool {
+        self.keeper.lease.owners(of: node.number).contains(SharedMapping.claim.owner)
+    }
+
+    func mayBeMapped(_ node: Node) -> Bool { !self.kernel.with { $0.pageWriters(of: node) }.isEmpty }
+
+    /// Whether a lock that was just granted would let a program rely on memory that it does not share; with the node's lock.
+    ///
+    /// 1. SQLite on mount A keeps the index of its write-ahead log in a mapped file.
+    /// 2. SQLite on B maps that file and takes its write lock, but finds an old index.
+    /// 3. It writes over A's commits in the log, by ordinary writes.
+    func isMappedElsewhere(_ node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
+        guard SharedMapping.mark(in: file.metadata) != nil, self.mayBeMapped(node) else { return false }
+        return try self.conflict(with: SharedMapping.claim, on: node) != nil
+    }
+
+    /// Before a program gives up an exclusive lock, the kernel writes back the file's first page if a mapping has changed it.
+    /// That is where shared memory has its header. So the file is claimed before another machine can get the lock.
+    ///
+    /// - Returns: nil if the request needs no probe.
+    func probingMappings(of node: Node, before lock: FileLock, then reply: FuseReply) -> FuseReply? {
+        let writers = self.kernel.with { $0.pageWriters(of: node) }
+        guard let id = writers.last, lock.mode != .exclusive, !self.hasClaim(on: node),
+            self.keeper.lease.hasExclusiveLock(on: node.number), node.lock.withLock({ node.mapping.beginProbe() })
+        else { return nil }
+        return .after(.firstPage(node: id)) {
+            node.lock.withLock { node.mapping.endProbe() }
+            return reply
+        }
+    }
+}

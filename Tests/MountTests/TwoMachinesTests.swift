@@ -1,0 +1,111 @@
+import CFuse
+import Files
+import Glibc
+import Replication
+import Testing
+
+@testable import Mount
+
+/// One file that two mounts have open.
+struct TwoMachinesTests {
+    let store = LocalStore(version: Feature.lingeringLocks.version)
+    let a: OpenFile
+    let b: OpenFile
+
+    init() throws {
+        let one = Kernel(self.store)
+        try one.put("f", [0, 0])
+        self.a = try OpenFile("f", in: one)
+        self.b = try OpenFile("f", in: Kernel(self.store))
+    }
+
+    private func stored() throws -> [UInt8] { try Kernel(self.store).contents("f") }
+
+    @Test func appendedBytesThatWereReadKeepTheirOffset() throws {
+        try self.a.append([1])
+        let seen = try self.a.read()
+        try self.b.append([2])
+        for file in [self.b, self.a] { try file.sync() }
+        #expect(try seen == [0, 0, 1] && self.stored() == [0, 0, 1, 2])
+    }
+
+    @Test func readingOlderBytesCommitsNothing() throws {
+        try self.a.append([1])
+        #expect(try self.a.kernel.read(self.a.node, self.a.handle, 0, 2) == [0, 0])
+        #expect(try self.stored() == [0, 0])
+    }
+
+    @Test func theSecondMappingIsRefusedUntilTheFirstIsClosedAndReadAnew() throws {
+        try self.a.writeBack([1, 0])
+        #expect(throws: PosixError(EIO)) { try self.b.writeBack([0, 2]) }
+        try self.a.close()
+        #expect(throws: PosixError(EIO)) { try self.b.writeBack([0, 2]) }
+        try self.b.close()
+        #expect(try self.stored() == [1, 0])
+        let again = try OpenFile("f", in: self.b.kernel)
+        try again.writeBack([1, 2])
+        try again.close()
+        #expect(try self.stored() == [1, 2])
+    }
+
+    @Test func mappingsTakeTurnsUnderALock() throws {
+        for (turn, file) in [self.a, self.b, self.a, self.b].enumerated() {
+            try file.lock(F_WRLCK)
+            try file.writeBack([UInt8(turn), 0])
+            try file.lock(F_UNLCK)
+        }
+        #expect(try self.stored() == [3, 0])
+    }
+
+    @Test(arguments: [F_UNLCK, F_RDLCK]) func aLockDoesNotPassOnMemoryThatWasNotSynced(weaker: Int32) throws {
+        try self.a.lock(F_WRLCK)
+        self.a.kernel.dirtyFirstPage = { [a] in try? a.writeBack([1, 0]) }
+        try self.a.lock(weaker)
+        #expect(throws: PosixError(EBUSY)) { try self.b.lock(F_RDLCK) }
+        let reader = try OpenFile("f", in: Kernel(self.store), flags: O_RDONLY)
+        try reader.lock(F_RDLCK)
+        try reader.close()
+        try self.a.lock(F_WRLCK)
+        try self.a.close()
+        try self.b.lock(F_WRLCK)
+    }
+
+    @Test func ordinaryWritesGoOnBesideAMapping() throws {
+        try self.a.writeBack([1])
+        try self.b.write([2], at: 1)
+        for file in [self.a, self.b] { try file.sync() }
+        try self.a.writeBack([3])
+        try self.a.sync()
+        #expect(try self.stored() == [3, 2])
+    }
+
+    private static func giveRootAway(in kernel: Kernel) throws -> fuse_attr {
+        var change = fuse_setattr_in()
+        change.valid = UInt32(FATTR_MODE | FATTR_UID)
+        change.mode = 0o700
+        change.uid = 1000
+        _ = try kernel.call(FUSE_SETATTR, 1, [UInt8](value: change))
+        return try Self.root(in: kernel)
+    }
+
+    private static func root(in kernel: Kernel) throws -> fuse_attr {
+        kernel.clock.pass(.seconds(2))
+        return try kernel.call(FUSE_GETATTR, 1, as: fuse_attr_out.self).attr
+    }
+
+    @Test func theRootKeepsItsOwnerAndMode() throws {
+        _ = try Self.root(in: self.b.kernel)
+        let own = try Self.giveRootAway(in: self.a.kernel)
+        let other = try Self.root(in: self.b.kernel)
+        try self.store.restart()
+        for root in [own, other, try Self.root(in: Kernel(self.store))] {
+            #expect(root.mode == 0o40700 && root.uid == 1000 && root.gid == 20)
+        }
+    }
+
+    @Test func beforeVersion10TheRootsOwnerLastsAsLongAsTheMount() throws {
+        let store = LocalStore(version: 9)
+        #expect(try Self.giveRootAway(in: Kernel(store)).uid == 1000)
+        #expect(try Self.root(in: Kernel(store)).uid == 10)
+    }
+}

@@ -1,0 +1,96 @@
+"""One file that programs on two machines use at once."""
+
+import contextlib
+import mmap
+import os
+import sqlite3
+
+import pytest
+
+from harness.mounts import mounted
+from harness.testing import three_nodes
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with three_nodes(tmp_path_factory.mktemp("one-file") / "nodes") as (cluster, kintsugi):
+        kintsugi("space", "create", "data", "--kind", "files")
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def mounts(cluster):
+    with mounted(cluster, "a", [1, 2, 3]) as one, mounted(cluster, "b", [2, 3, 1]) as other:
+        yield one, other
+
+
+def connect(path):
+    return contextlib.closing(sqlite3.connect(path, isolation_level=None))
+
+
+@pytest.mark.skipif(tuple(map(int, os.uname().release.split(".")[:2])) < (6, 6), reason="needs Linux 6.6")
+def test_a_follower_of_a_shared_log_gets_each_line_once(mounts):
+    here, there = (mount / "log" for mount in mounts)
+    followed = b""
+    with here.open("ab", buffering=0) as own, there.open("ab", buffering=0) as other, here.open("rb", 0) as follower:
+        for number in range(10):
+            own.write(b"here %d\n" % number)
+            followed += follower.read()
+            other.write(b"there %d\n" % number)
+            os.fsync(other)
+        own.write(b"end\n")
+        os.fsync(own)
+        followed += follower.read()
+    assert here.read_bytes().startswith(followed)
+    assert followed.count(b"\n") >= 10
+
+
+def test_the_second_machine_that_maps_a_file_gets_an_error(mounts):
+    here, there = (mount / "mapped" for mount in mounts)
+    here.write_bytes(bytes(4096))
+    with contextlib.suppress(OSError), there.open("r+b") as other, mmap.mmap(other.fileno(), 0) as second:
+        with here.open("r+b") as own, mmap.mmap(own.fileno(), 0) as first:
+            first[0] = second[1] = 1
+            first.flush()
+            with pytest.raises(OSError, match="Input/output"):
+                second.flush()
+        second[1] = 2
+        with pytest.raises(OSError, match="Input/output"):
+            second.flush()
+    assert here.read_bytes()[:2] == b"\1\0"
+
+
+def test_a_database_in_wal_mode_is_used_by_one_machine_at_a_time(mounts):
+    here, there = (mount / "wal.db" for mount in mounts)
+    with connect(here) as first:
+        first.execute("pragma journal_mode = wal")
+        first.execute("create table numbers (number)")
+        with connect(there) as second, pytest.raises(sqlite3.OperationalError):
+            second.execute("pragma busy_timeout = 0").execute("insert into numbers values (2)")
+        first.execute("insert into numbers values (1)")
+    with connect(there) as second:
+        second.execute("insert into numbers values (3)")
+        assert second.execute("select * from numbers").fetchall() == [(1,), (3,)]
+
+
+def test_a_database_in_rollback_mode_is_shared(mounts):
+    with connect(mounts[0] / "plain.db") as first, connect(mounts[1] / "plain.db") as second:
+        first.execute("create table numbers (number)")
+        for number, session in enumerate([first, second] * 3):
+            session.execute("insert into numbers values (?)", [number])
+        assert first.execute("select sum(number) from numbers").fetchall() == [(15,)]
+
+
+def test_the_root_keeps_its_owner_also_in_a_backup(cluster, tmp_path):
+    cluster.ask("space", "create", "private", "--kind", "files")
+    with mounted(cluster, "first", [1], space="private") as root:
+        os.chown(root, 1000, 1001)
+        root.chmod(0o750)
+    cluster.ask("backup", "create", str(tmp_path), "--space", "private")
+    cluster.ask("backup", "restore", str(tmp_path), "--space", "private", "--as", "copy")
+    for space in ("private", "copy"):
+        with mounted(cluster, space, [2], space=space) as root:
+            status = root.stat()
+            assert (status.st_uid, status.st_gid, status.st_mode) == (1000, 1001, 0o40750)
