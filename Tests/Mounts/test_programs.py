@@ -1,4 +1,4 @@
-"""Several programs at once, on two mounts and S3, over the same three names.
+"""Several programs at once, on two mounts and S3, over the same three names, and then on one file.
 
 A seed fixes the calls, but not how they interleave. SEED is the first one, and MINUTES the length of the long run.
 """
@@ -10,11 +10,14 @@ import mmap
 import os
 import random
 import shutil
+import signal
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
+import shared_files
 from file_model import LINE_BYTES, LOOSE, READS, Call, unexplained
 
 from harness.mounts import mounted
@@ -135,14 +138,50 @@ def record(seed, roots, s3):
     return sorted(history, key=lambda call: call.began)
 
 
-def check(seeds, folder):
+def share(seed, roots):
+    folders = [root / f"shared-{seed}" for root in roots]
+    folders[0].mkdir()
+    found = shared_files.findings(seed, folders)
+    shutil.rmtree(folders[0])
+    return found
+
+
+@contextlib.contextmanager
+def faults(cluster):
+    """Kills and freezes the nodes that the mounts ask first. Node 3 stays, because S3's calls are not repeated."""
+    chance, ended = random.Random(FIRST_SEED), threading.Event()
+
+    def inject():
+        count = 0
+        while not ended.wait(chance.uniform(2, 8)):
+            node, is_killed = chance.choice([1, 2]), chance.random() < 0.5
+            cluster.kill(node) if is_killed else cluster.suspend(node)
+            time.sleep(chance.uniform(0.2, 3))
+            cluster.start(node) if is_killed else os.kill(cluster.pid(node), signal.SIGCONT)
+            count += 1
+        print(f"{count} faults")
+
+    with ThreadPoolExecutor(1) as pool:
+        injector = pool.submit(inject)
+        try:
+            yield
+        finally:
+            ended.set()
+        injector.result()
+
+
+def check(seeds, folder, has_faults=False):
     findings, calls = [], 0
     with three_nodes(folder / "nodes") as (cluster, kintsugi):
         kintsugi("space", "create", "data", "--kind", "files")
         s3 = Bucket(cluster, "data").client(3)
         # The second mount cannot tell its callers apart, as in a container.
         apart = ["unshare", "--pid", "--kill-child"]
-        with mounted(cluster, "a", [1, 2, 3]) as one, mounted(cluster, "b", [2, 3, 1], launcher=apart) as other:
+        with (
+            mounted(cluster, "a", [1, 2, 3]) as one,
+            mounted(cluster, "b", [2, 3, 1], launcher=apart) as other,
+            faults(cluster) if has_faults else contextlib.nullcontext(),
+        ):
             for seed in seeds:
                 history = record(seed, [one, other], s3)
                 calls += len(history)
@@ -150,6 +189,9 @@ def check(seeds, folder):
                     findings.append(seed)
                     earlier = (call for call in history if call.began < culprit.ended)
                     print(f"seed {seed}: no order explains {culprit}", *earlier, sep="\n  ")
+                for finding in share(seed, [one, other]):
+                    findings.append(seed)
+                    print(f"seed {seed}: {finding}")
                 # It leaves the processors to others for at least half of the time.
                 time.sleep(min(history[-1].ended, 1))
     print(f"{calls} calls")
@@ -176,4 +218,4 @@ def test_a_few_seeds(tmp_path):
 @pytest.mark.long
 def test_many_seeds(tmp_path):
     end = time.monotonic() + 60 * float(os.environ.get("MINUTES", "30"))
-    check(itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(FIRST_SEED)), tmp_path)
+    check(itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(FIRST_SEED)), tmp_path, has_faults=True)
