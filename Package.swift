@@ -300,7 +300,7 @@ let testTargets: [Target] = [
     tests(of: "Bench", ["Eventually"]),
     tests(of: "KintsugiTesting", ["Counter", "KintsugiNode"]),
     .testTarget(name: "TidyTests", swiftSettings: settings),
-    tests(of: "Mount", ["Files", "Fuzzing", "Locking", "Replication", "CFuse"]),
+    tests(of: "Mount", ["Digests", "Files", "Fuzzing", "Locking", "Replication", "CFuse"]),
     tests(
         of: "KintsugiCommand",
         [

@@ -30,6 +30,7 @@ extension MountedSpace {
         guard case .inode(.patched(let file, let previous, let crowded)) = reply else { throw PosixError(EIO) }
         if previous != node.file?.tag { self.noteForeignChange(of: node, sizes: (node.size, file.size)) }
         self.finishCommit(of: node, as: file)
+        if patch.tag != nil { self.checksums.add(node, at: self.clock.uptime()) }
         if let crowded { try? self.compact(window: crowded, of: node, file) }
     }
 

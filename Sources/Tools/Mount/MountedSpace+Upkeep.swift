@@ -19,6 +19,7 @@ extension MountedSpace {
         }
         every(.seconds(1), "mount lease") { self.keeper.tick() }
         every(.seconds(1), "mount writeback") { self.writeBack() }
+        every(.seconds(5), "mount checksums") { self.addChecksums() }
         every(.milliseconds(250), "mount names") { self.kernel.trim() }
         if self.feed.isFollowing { every(Self.validity / 2, "mount feed") { self.catchUp() } }
     }

@@ -62,6 +62,7 @@ package final class MountedSpace: Sendable {
     private let movedDirectories: MovedDirectories
     let clock: MountClock
     let repeatedCalls = RepeatedCalls()
+    let checksums = ChecksumQueue()
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
     let names = SharedLock()
