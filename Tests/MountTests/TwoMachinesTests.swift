@@ -48,6 +48,23 @@ struct TwoMachinesTests {
         #expect(try self.stored() == [1, 2])
     }
 
+    @Test func aProgramThatHasJustClosedTheFileIsWaitedFor() throws {
+        try self.a.writeBack([1, 0])
+        try self.a.kernel.flush(self.a.node, self.a.handle)
+        let next = try OpenFile("f", in: Kernel(self.store))
+        // The answers to `keepLocks` and to the hold come first.
+        var answers = 3
+        func releaseAfterRefusal() {
+            answers -= 1
+            guard answers == 0 else { return self.store.afterAnswer = releaseAfterRefusal }
+            try? self.a.kernel.release(self.a.node, self.a.handle)
+        }
+        self.store.afterAnswer = releaseAfterRefusal
+        try next.writeBack([1, 2])
+        try next.close()
+        #expect(try next.kernel.clock.now > 0 && self.stored() == [1, 2])
+    }
+
     @Test func mappingsTakeTurnsUnderALock() throws {
         for (turn, file) in [self.a, self.b, self.a, self.b].enumerated() {
             try file.lock(F_WRLCK)

@@ -60,10 +60,10 @@ extension MountedSpace {
             if lock.owner.isFlock { try self.keeper.unlock(FileLock(unlockingAllOf: lock.owner), on: node.number) }
             return false
         }
+        self.learn(file, node)
         if try self.isRefused(lock, on: node, file) { throw PosixError(EBUSY) }
         if lock.mode == .exclusive { node.exclusiveOwners.insert(lock.owner) }
-        self.learn(file, node)
-        node.mapping.notePagesAreFresh(with: file.metadata)
+        node.mapping.notePagesAreFresh(with: node.file?.metadata ?? [])
         return true
     }
 

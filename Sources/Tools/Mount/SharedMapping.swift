@@ -16,6 +16,7 @@ struct SharedMapping {
     /// The mark that the file had when the kernel last dropped its pages for an open or a lock.
     private var seenMark: String?
     private var probes = 0
+    private var hasWaited = false
     /// The kernel is being made to write back what a program has left in a mapping under a lock.
     private(set) var runningProbes = 0
     /// The image has bytes from a mapping.
@@ -32,6 +33,7 @@ struct SharedMapping {
     /// The first descriptor that can be mapped is opened.
     mutating func begin(with metadata: [UInt8]) {
         self.probes = 0
+        self.hasWaited = false
         self.notePagesAreFresh(with: metadata)
     }
 
@@ -41,6 +43,12 @@ struct SharedMapping {
     func isStale(against metadata: [UInt8]) -> Bool {
         guard let mark = Self.mark(in: metadata) else { return false }
         return mark != self.ownMark && mark != self.seenMark
+    }
+
+    /// True once for each opening, so that a file with many refused pages waits for only one of them.
+    mutating func beginWait() -> Bool {
+        defer { self.hasWaited = true }
+        return !self.hasWaited
     }
 
     /// - Returns: false if the file has had all its probes.
