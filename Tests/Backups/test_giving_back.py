@@ -45,6 +45,7 @@ def test_a_share_that_is_mounted_late_costs_nothing(tmp_path, target):
         cluster.stop(1)
         cluster.start(1)
         eventually("the report", lambda: "has lost its identity" in kintsugi.status()["archive"].get("error", ""))
+        assert "has lost its identity" in kintsugi.refusal("backup", "create", f"{vault}/", *target[1:])
         assert not list(vault.glob("*/*"))
         vault.rename(tmp_path / "bare")
         share.rename(vault)

@@ -148,6 +148,21 @@ import Testing
         story.checkExpiry("corrected")
     }
 
+    @Test func hardwareClocksThatDifferBySecondsAreCorrectedToo() {
+        let story = Story()
+        story.cluster.stop(1, 2, 3)
+        story.cluster.clockOffset = [
+            1: 2 * Self.hour, 2: 2 * Self.hour + 3_000_000_000, 3: 2 * Self.hour - 3_000_000_000,
+        ]
+        story.cluster.start(1, 2, 3)
+        story.awaitLeader()
+        #expect(story.write("second", "2") == "+OK\r\n")
+        story.cluster.idle(.seconds(1))
+        story.setClocks(0)
+        story.cluster.idle(.seconds(62))
+        story.checkExpiry("corrected")
+    }
+
     @Test func aJumpInTwoStepsIsUndone() {
         let story = Story()
         story.restartAll(offset: Self.hour)
@@ -206,6 +221,7 @@ import Testing
         func time(_ seconds: UInt64) -> WallTime { WallTime(nanoseconds: .seconds(1_700_000_000 + seconds)) }
         for second in 1...61 as ClosedRange<UInt64> {
             let (now, lateness) = (Instant(nanoseconds: .seconds(second)), second % 20 == 0 ? 2 : 0 as UInt64)
+            agreement.note(reached: time(second - lateness), now: now)
             agreement.note(time(second - lateness), now: now, by: ClockRules())
             #expect(agreement.duration(leadingTo: time(second), now: now, by: ClockRules()) == .seconds(second - 1))
             #expect(agreement.stepBack(now: now) == 0)

@@ -244,7 +244,8 @@ extension Situation {
             return []
         }
         let names = Set(groups.map(\.group)).sorted()
-        let offset = "\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
+        let bound = names.count > 1 ? "up to " : ""
+        let offset = "\(bound)\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
         let remedy = Answer(
             title: "Check the nodes' clocks",
             detail:

@@ -36,9 +36,14 @@ struct ClockAgreement {
     /// The reading of this run that was furthest ahead.
     private var highest: ClockReading?
 
+    /// Caches follow what a majority has reached, also while the clocks differ, as hardware clocks do by some seconds.
+    mutating func note(reached: WallTime, now: Instant) {
+        guard reached.nanoseconds > 0, reached >= self.highest?.projected(to: now) ?? reached else { return }
+        self.highest = ClockReading(reached, at: now)
+    }
+
     /// - Parameter time: on which they agree now; nil if they do not.
     mutating func note(_ time: WallTime?, now: Instant, by rules: ClockRules) {
-        if let time, time >= self.highest?.projected(to: now) ?? time { self.highest = ClockReading(time, at: now) }
         if let time, self.start?.leads(to: time, now: now, by: rules) == true {
             self.confirmedAt = now
             self.rival = nil

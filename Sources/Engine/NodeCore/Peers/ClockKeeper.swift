@@ -29,6 +29,8 @@ final class ClockKeeper: CorePart {
     }
 
     func tick() {
+        let reached = self.table.wallReached(by: self.system.replica.membership)
+        self.agreement.note(reached: WallTime(nanoseconds: reached), now: self.now)
         let agreed = self.agreedTime
         self.agreement.note(agreed, now: self.now, by: self.rules)
         if self.table.earliestReading == nil, let agreed {

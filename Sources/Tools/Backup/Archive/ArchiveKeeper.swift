@@ -41,7 +41,10 @@ struct ArchiveKeeper: Sendable {
                         context, reportingTo: try ClusterClient(self.view(nil), on: self.host), logger: self.logger)
                 }
                 try archiver?.reportIfDue(status)
-                if status.isVerificationDue(at: self.host.date), let context = archiver?.context {
+                // Until the uploader has recognized the target, a share that is not mounted would look like an empty one.
+                if status.target_id != nil, status.isVerificationDue(at: self.host.date),
+                    let context = archiver?.context
+                {
                     let target = try BackupTarget(secrets: snapshot.backups.secrets).bound(to: status.target_id)
                     self.startUnlessRunning(verification, context, secrets: AdminJSON.encode(target))
                 }

@@ -1,5 +1,6 @@
 package import AdminAPI
 import BackupFormat
+import Glibc
 
 extension BackupTarget {
     /// For a job of the schedule: this target, bound to the identity that the catalog has for it. The first job adopts the target.
@@ -28,9 +29,22 @@ extension BackupTarget {
 
     /// For a command: if the schedule has this location, it throws unless the schedule's target is there, and binds it.
     package func confirmed(by status: BackupStatus, of cluster: ClusterClient) throws -> BackupTarget {
-        guard status.schedule?.target == self.location, let history = try cluster.history() else { return self }
+        guard let scheduled = status.schedule?.target, self.canonical(scheduled) == self.canonical(self.location),
+            let history = try cluster.history()
+        else { return self }
         try self.open().confirm(isTargetOf: status, history)
         return self.bound(to: status.target_id)
+    }
+
+    /// Without links and final slashes, which shells and people add.
+    private func canonical(_ location: String) -> String {
+        if self.isDirectory, let resolved = realpath(location, nil) {
+            defer { free(resolved) }
+            return String(cString: resolved)
+        }
+        var trimmed = location[...]
+        while trimmed.last == "/" { trimmed.removeLast() }
+        return String(trimmed)
     }
 
     func bound(to identity: String?) -> BackupTarget {

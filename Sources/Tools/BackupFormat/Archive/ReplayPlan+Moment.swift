@@ -22,6 +22,15 @@ extension ReplayPlan {
                 + "--id \(base) --at latest restores them")
     }
 
+    /// For a plan that ends at a base's time. WAL has the times of one machine, which can differ from the other spaces' by more
+    /// than a write takes.
+    package mutating func warnOfPostgresClocks() {
+        let sources = self.parts.map(\.chain.source).filter(\.hasClientData)
+        let names = sources.filter(\.stream.isWAL).map(\.space)
+        guard sources.count > 1, !names.isEmpty else { return }
+        self.caveats.append(Manifest.caveat(ofAnotherMoment: names.sorted()))
+    }
+
     /// Returns false, and leaves the part as it is, if it cannot end there.
     private mutating func stopAtCommonPosition(_ at: Int) -> Bool {
         let chain = self.parts[at].chain

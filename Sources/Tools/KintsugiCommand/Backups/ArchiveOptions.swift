@@ -70,6 +70,7 @@ struct ArchiveMoment: ParsableArguments {
         var plan = try ReplayPlan(spaces, at: moment, from: archives, for: meant)
         try event?.refine(&plan)
         if let moment, event == nil { plan.warnOfLeads(at: moment, now: WallTime(nanoseconds: realTime())) }
+        if moment != nil, !self.isGiven { plan.warnOfPostgresClocks() }
         self.align(&plan)
         return plan
     }
