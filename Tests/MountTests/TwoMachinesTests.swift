@@ -35,34 +35,36 @@ struct TwoMachinesTests {
         #expect(try self.stored() == [0, 0])
     }
 
-    @Test func theSecondMappingIsRefusedUntilTheFirstIsClosedAndReadAnew() throws {
+    @Test func theSecondMappingUnderASharedLockIsRefusedUntilTheFirstIsClosed() throws {
+        for file in [self.a, self.b] { try file.lock(F_RDLCK) }
         try self.a.writeBack([1, 0])
         #expect(throws: PosixError(EIO)) { try self.b.writeBack([0, 2]) }
-        try self.a.close()
-        #expect(throws: PosixError(EIO)) { try self.b.writeBack([0, 2]) }
-        try self.b.close()
+        for file in [self.a, self.b] { try file.close() }
         #expect(try self.stored() == [1, 0])
         let again = try OpenFile("f", in: self.b.kernel)
+        try again.lock(F_RDLCK)
         try again.writeBack([1, 2])
         try again.close()
         #expect(try self.stored() == [1, 2])
     }
 
     @Test func aProgramThatHasJustClosedTheFileIsWaitedFor() throws {
+        for file in [self.a, self.b] { try file.lock(F_RDLCK) }
         try self.a.writeBack([1, 0])
         try self.a.kernel.flush(self.a.node, self.a.handle)
-        let next = try OpenFile("f", in: Kernel(self.store))
-        // The answers to `keepLocks` and to the hold come first.
-        var answers = 3
-        func releaseAfterRefusal() {
-            answers -= 1
-            guard answers == 0 else { return self.store.afterAnswer = releaseAfterRefusal }
-            try? self.a.kernel.release(self.a.node, self.a.handle)
+        self.store.afterAnswer = { [a] in try? a.kernel.release(a.node, a.handle) }
+        try self.b.writeBack([1, 2])
+        try self.b.close()
+        #expect(try self.b.kernel.clock.now > 0 && self.stored() == [1, 2])
+    }
+
+    @Test func mappingsWithoutLocksClaimNothing() throws {
+        for (turn, file) in [self.a, self.b, self.a].enumerated() {
+            try file.writeBack([UInt8(turn), 0])
+            try file.sync()
         }
-        self.store.afterAnswer = releaseAfterRefusal
-        try next.writeBack([1, 2])
-        try next.close()
-        #expect(try next.kernel.clock.now > 0 && self.stored() == [1, 2])
+        try self.b.lock(F_WRLCK)
+        #expect(try self.stored() == [2, 0])
     }
 
     @Test func mappingsTakeTurnsUnderALock() throws {
@@ -88,6 +90,7 @@ struct TwoMachinesTests {
     }
 
     @Test func ordinaryWritesGoOnBesideAMapping() throws {
+        try self.a.lock(F_RDLCK)
         try self.a.writeBack([1])
         try self.b.write([2], at: 1)
         for file in [self.a, self.b] { try file.sync() }

@@ -1,6 +1,5 @@
 """Drawn programs that use one file on two mounts at once. Each function returns what has gone wrong, if anything."""
 
-import errno
 import fcntl
 import mmap
 import os
@@ -52,26 +51,22 @@ def lock_open_file(file, operation):
 
 
 def map_without_a_lock(chance, paths):
-    """Each machine writes a byte of its own in one page. What it has synced without an error must stay."""
-    paths[0].write_bytes(bytes(PAGE))
+    """Each machine writes to a page of its own, and syncs now and then."""
+    paths[0].write_bytes(bytes(2 * PAGE))
 
     def program(number, path, own):
-        synced = 0
-        try:
-            with path.open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapping:
-                for value in range(1, own.randrange(2, 5)):
-                    mapping[number] = value
-                    time.sleep(own.random() / 100)
+        last = own.randrange(1, 4)
+        with path.open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapping:
+            for value in range(1, last + 1):
+                mapping[number * PAGE] = value
+                time.sleep(own.random() / 100)
+                if own.random() < 0.5:
                     mapping.flush()
-                    synced = value
-        except OSError as error:
-            if error.errno != errno.EIO:
-                raise
-        return synced
+        return last
 
-    synced = together(chance, program, paths)
-    stored = list(paths[0].read_bytes()[:2])
-    return None if stored == synced and any(synced) else f"mappings have synced {synced}, and the file has {stored}"
+    written = together(chance, program, paths)
+    stored = list(paths[0].read_bytes()[::PAGE])
+    return None if stored == written else f"mappings have written {written}, and the file has {stored}"
 
 
 def follow_a_log(chance, paths):

@@ -1,6 +1,7 @@
 """One file that programs on two machines use at once."""
 
 import contextlib
+import fcntl
 import mmap
 import os
 import sqlite3
@@ -47,19 +48,15 @@ def test_a_follower_of_a_shared_log_gets_each_line_once(mounts):
     assert followed.count(b"\n") >= 10
 
 
-def test_the_second_machine_that_maps_a_file_gets_an_error(mounts):
+def test_the_second_machine_that_uses_a_file_as_shared_memory_gets_an_error(mounts):
     here, there = (mount / "mapped" for mount in mounts)
     here.write_bytes(bytes(4096))
-    with contextlib.suppress(OSError), there.open("r+b") as other, mmap.mmap(other.fileno(), 0) as second:
-        with here.open("r+b") as own, mmap.mmap(own.fileno(), 0) as first:
-            first[0] = second[1] = 1
-            first.flush()
-            with pytest.raises(OSError, match="Input/output"):
-                second.flush()
-        second[1] = 2
-        with pytest.raises(OSError, match="Input/output"):
-            second.flush()
-    assert here.read_bytes()[:2] == b"\1\0"
+    with here.open("r+b") as own, mmap.mmap(own.fileno(), 0) as memory, there.open("r+b") as other:
+        fcntl.lockf(own, fcntl.LOCK_EX)
+        memory[0] = 1
+        fcntl.lockf(own, fcntl.LOCK_SH)
+        with pytest.raises(OSError, match="busy"):
+            fcntl.lockf(other, fcntl.LOCK_SH)
 
 
 def test_a_database_in_wal_mode_is_used_by_one_machine_at_a_time(mounts):

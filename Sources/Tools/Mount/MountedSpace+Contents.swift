@@ -89,7 +89,7 @@ extension MountedSpace {
             && ExtendedAttributes.value(of: Array("security.capability".utf8), in: node.file?.metadata ?? []) == nil
         let writesPages = isWriter && !(isDirect && Int32(bitPattern: flags) & O_ACCMODE == O_WRONLY)
         if writesPages, self.kernel[id]?.size.end == nil { self.prepareSize(of: node, id) }
-        if writesPages, !self.mayBeMapped(node) { node.mapping.begin(with: node.file?.metadata ?? []) }
+        if writesPages, !self.mayBeMapped(node) { node.mapping.begin() }
         self.kernel.with { inodes in
             inodes[id]?.openCount += 1
             if writesPages { inodes[id]?.pageWriters += 1 }
@@ -478,7 +478,6 @@ extension MountedSpace {
         node.image?.revert(to: node.file?.size ?? 0)
         node.uncertainCommit = nil
         node.fence = nil
-        node.mapping.hasUncommittedWrites = false
         node.newFields = []
         node.dirtyRounds = 0
     }

@@ -63,7 +63,6 @@ extension MountedSpace {
         self.learn(file, node)
         if try self.isRefused(lock, on: node, file) { throw PosixError(EBUSY) }
         if lock.mode == .exclusive { node.exclusiveOwners.insert(lock.owner) }
-        node.mapping.notePagesAreFresh(with: node.file?.metadata ?? [])
         return true
     }
 

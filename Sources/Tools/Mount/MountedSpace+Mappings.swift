@@ -17,7 +17,6 @@ extension MountedSpace {
             }
             try self.admitMappedWrite(to: node)
             try self.prepare(.write, of: node)
-            node.mapping.hasUncommittedWrites = true
             let old = node.size
             if seen == [range], self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
                 node.image?.write(bytes, at: offset)

@@ -17,7 +17,7 @@ extension MountedSpace {
             node.uncertainCommit = patch.tag
         }
         patch.lines = node.attributes.lines(of: node.newFields)
-        if node.mapping.hasUncommittedWrites { patch.lines.append(node.mapping.markLine) }
+        if self.hasClaim(on: node) { patch.lines.append(SharedMapping.mark) }
         let fence = patch.tag == nil ? nil : node.fence
         let reply: FilesReply
         do throws(PosixError) {

@@ -5,25 +5,25 @@ import Replication
 
 /// Two machines cannot share memory, so only one at a time may use a file as shared memory (decision 0083).
 ///
-/// FUSE reports no `mmap`. A mapping shows only when the kernel writes one of its pages back. If a program does that under its
-/// exclusive lock on the file, the lock protects the page. Otherwise the mount claims the file until it is closed.
+/// FUSE reports no `mmap`. A mapping shows only when the kernel writes one of its pages back. Programs that share memory keep a
+/// lock on the file, and leave pages dirty when they give up an exclusive one. The mount then claims the file until it is closed.
 extension MountedSpace {
     private static let patienceForClaim = Nanoseconds.seconds(1)
 
     /// Admits a page from a mapping, or throws; with the node's lock.
     func admitMappedWrite(to node: Node) throws(PosixError) {
-        let isLocked = self.keeper.lease.hasExclusiveLock(on: node.number) && node.mapping.runningProbes == 0
-        guard self.hasLease, !isLocked, !self.hasClaim(on: node), try self.keeper.beginKeepingLocks() else { return }
-        var claimed = try self.keeper.lock(SharedMapping.claim, on: self.address(of: node))
-        if claimed == nil, try self.awaitEndOfClaim(on: node) {
-            claimed = try self.keeper.lock(SharedMapping.claim, on: self.address(of: node))
-        }
-        guard let file = claimed else {
-            throw self.refusal(ofMappedWriteTo: node, because: "another machine has it mapped for writing")
-        }
-        guard node.mapping.isStale(against: file.metadata) else { return }
-        try self.keeper.unlock(FileLock(unlockingAllOf: SharedMapping.claim.owner), on: node.number)
-        throw self.refusal(ofMappedWriteTo: node, because: "another machine has written to it through a mapping")
+        let lease = self.keeper.lease
+        guard lease.keepsLocks == true, !lease.owners(of: node.number).isEmpty, !self.hasClaim(on: node) else { return }
+        let isProtected = lease.hasExclusiveLock(on: node.number) && node.mapping.runningProbes == 0
+        guard !isProtected, try !self.claim(node) else { return }
+        if try self.awaitEndOfClaim(on: node), try self.claim(node) { return }
+        self.report(
+            "changes to a mapping of \(self.path(of: node)) are refused: another machine uses it as shared memory")
+        throw PosixError(EIO)
+    }
+
+    private func claim(_ node: Node) throws(PosixError) -> Bool {
+        try self.keeper.lock(SharedMapping.claim, on: self.address(of: node)) != nil
     }
 
     /// The kernel tells a mount of the last `close` only after that call has returned. So a program that has just ended on
@@ -31,18 +31,13 @@ extension MountedSpace {
     ///
     /// - Returns: whether the claim has ended.
     private func awaitEndOfClaim(on node: Node) throws(PosixError) -> Bool {
-        guard node.mapping.beginWait() else { return false }
+        guard node.mapping.beginWait(at: self.clock.uptime()) else { return false }
         let deadline = self.clock.uptime() + Self.patienceForClaim
         while self.clock.uptime() < deadline {
             self.clock.sleep(.milliseconds(20))
             if try self.conflict(with: SharedMapping.claim, on: node) == nil { return true }
         }
         return false
-    }
-
-    private func refusal(ofMappedWriteTo node: Node, because reason: String) -> PosixError {
-        self.report("changes to a mapping of \(self.path(of: node)) are refused: \(reason)")
-        return PosixError(EIO)
     }
 
     func hasClaim(on node: Node) -> Bool {
@@ -57,7 +52,7 @@ extension MountedSpace {
     /// 2. SQLite on B maps that file and takes its write lock, but finds an old index.
     /// 3. It writes over A's commits in the log, by ordinary writes.
     func isMappedElsewhere(_ node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
-        guard SharedMapping.mark(in: file.metadata) != nil, self.mayBeMapped(node) else { return false }
+        guard SharedMapping.isMarked(file), self.mayBeMapped(node) else { return false }
         guard try self.conflict(with: SharedMapping.claim, on: node) != nil else { return false }
         guard try self.awaitEndOfClaim(on: node) else { return true }
         try self.refresh(node)
