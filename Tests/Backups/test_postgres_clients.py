@@ -1,6 +1,7 @@
 """What backups and restores must not do to the clients of stock PostgreSQL."""
 
 import subprocess
+import time
 
 import psycopg
 import pytest
@@ -25,17 +26,23 @@ def connect(kintsugi, name):
 
 
 def test_a_migration_does_not_wait_for_the_backup_of_another_space(kintsugi, tmp_path):
-    words = [BINARY, "backup", "create", tmp_path, "--max-rate", "20kb", *kintsugi.flags]
+    words = [BINARY, "backup", "create", tmp_path, "--max-rate", "256kb", *kintsugi.flags]
     locks = "select count(*) from pg_locks where relation = 'items'::regclass"
     with connect(kintsugi, "first") as first, connect(kintsugi, "second") as second:
-        first.execute("create table noise as select gen_random_uuid() from generate_series(1, 200000)")
+        # A small dump fits into the buffers on its way, and so ends before its turn.
+        for session in first, second:
+            session.execute("create unlogged table filler as select repeat('x', 1000) from generate_series(1, 50000)")
         with subprocess.Popen(words, env=ENVIRONMENT, stderr=subprocess.DEVNULL) as backup:
             try:
                 eventually("the backup's lock", lambda: second.execute(locks).fetchone()[0])
-                second.execute("set lock_timeout = '60s'; alter table items add column note text")
+                # Until the hold is over, and the copying has begun.
+                time.sleep(2)
+                second.execute("set lock_timeout = '40s'; alter table items add column note text")
                 assert backup.poll() is None
             finally:
                 backup.kill()
+        for session in first, second:
+            session.execute("drop table filler")
 
 
 def test_a_restore_does_not_give_back_the_right_to_create_roles(kintsugi, tmp_path, key):
