@@ -2,6 +2,7 @@ import CFuse
 import Files
 import Glibc
 import Replication
+import Synchronization
 import Testing
 
 @testable import Mount
@@ -27,6 +28,23 @@ struct TwoMachinesTests {
         try self.b.append([2])
         for file in [self.b, self.a] { try file.sync() }
         #expect(try seen == [0, 0, 1] && self.stored() == [0, 0, 1, 2])
+    }
+
+    @Test func aReaderBesideAnAppenderBypassesTheCacheAndStillFindsTheEnd() throws {
+        let kernel = self.a.kernel
+        func readsDirectly() throws -> Bool {
+            try kernel.open(self.a.node, O_RDONLY).open_flags & UInt32(FOPEN_DIRECT_IO) != 0
+        }
+        kernel.files.appendsDirectly.store(true, ordering: .relaxed)
+        let appender = try OpenFile("f", in: kernel, flags: O_WRONLY | O_APPEND)
+        let reader = try OpenFile("f", in: kernel, flags: O_RDONLY)
+        #expect(try readsDirectly())
+        try appender.close()
+        #expect(try !readsDirectly())
+        try self.b.append([1])
+        try self.b.sync()
+        kernel.clock.pass(.seconds(2))
+        #expect(try kernel.read(reader.node, reader.handle, 2, 10) == [1])
     }
 
     @Test func readingOlderBytesCommitsNothing() throws {

@@ -84,9 +84,11 @@ extension MountedSpace {
         // another mount append in the middle.
         let appends = isWriter && Int32(bitPattern: flags) & O_APPEND != 0
         // Only a write through the cache makes the kernel remove a file's capabilities.
-        let isDirect =
+        let appendsDirectly =
             appends && self.appendsDirectly.load(ordering: .relaxed)
             && ExtendedAttributes.value(of: Array("security.capability".utf8), in: node.file?.metadata ?? []) == nil
+        if appendsDirectly { node.directAppenders += 1 }
+        let isDirect = appendsDirectly || !isWriter && self.needsDirectReads(node)
         let writesPages = isWriter && !(isDirect && Int32(bitPattern: flags) & O_ACCMODE == O_WRONLY)
         if writesPages, self.kernel[id]?.size.end == nil { self.prepareSize(of: node, id) }
         if writesPages, !self.mayBeMapped(node) { node.mapping.begin() }
@@ -101,6 +103,13 @@ extension MountedSpace {
             fh: self.handles.add(handle),
             flags: (isKept ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0))
     }
+
+    /// No notice keeps a reader that uses the kernel's cache safe from appends that pass it:
+    ///
+    /// 1. The reader gets the last page, filled up with zeros, and waits for a processor.
+    /// 2. The kernel drops that page for an append, and takes the new size.
+    /// 3. The reader copies from the page that it still holds, up to the new size.
+    private func needsDirectReads(_ node: Node) -> Bool { node.directAppenders > 0 }
 
     func create(
         _ name: [UInt8], in parent: Node, mode: UInt32, _ flags: UInt32, _ owner: (user: UInt32, group: UInt32)
@@ -204,6 +213,7 @@ extension MountedSpace {
             }
             // What was closed is a version, also while others have the file open.
             if isWriter { node.lastTag = nil }
+            if isWriter, closed?.isDirect == true { node.directAppenders -= 1 }
             node.openCount -= 1
             guard node.openCount == 0 else { return }
             self.tree.setOpen(false, node)
@@ -233,6 +243,8 @@ extension MountedSpace {
             // What is here is taken at once; the rest is fetched while others may write.
             let (file, isWhole, pieces, memory) = try node.lock.withLock { () throws(PosixError) in
                 try self.placeAppendedBytes(of: node, before: offset &+ UInt64(size))
+                // The kernel asks for the size before it reads past the end of its cache, but not before a direct read.
+                if handle.isDirect, !handle.isWriter, offset >= node.size { _ = try? self.update(node, id) }
                 guard let image = node.image else { throw PosixError(EBADF) }
                 let pieces = image.pieces(in: offset..<offset &+ UInt64(size))
                 self.kernel.with { inodes in

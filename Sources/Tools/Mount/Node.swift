@@ -50,6 +50,8 @@ final class Node: @unchecked Sendable {
     /// How often the kernel's pages became stale.
     var foreignChanges = 0
     var openCount = 0
+    /// Descriptors that append past the kernel's cache.
+    var directAppenders = 0
     /// Without a lease: it has lost its name while somebody had it open, and goes with the last who has.
     var isUnlinked = false
     /// Of what was written, and of what was read when the name went.
