@@ -197,7 +197,9 @@ let tools = folder(
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
         layer("Client", ["AdminAPI", "ByteText", "Digests", "Platform", "TLS"]),
-        layer("Mount", ["CFuse", "CKintsugi", "Client", "Digests", "Files", "Locking", "Platform", "Replication"]),
+        layer(
+            "Mount",
+            ["CFuse", "CKintsugi", "Client", "Digests", "Files", "Formats", "Locking", "Platform", "Replication"]),
         .target(name: "CFuse"),
         layer(
             "Backup",

@@ -33,9 +33,10 @@ struct OpenFile {
     func close() throws { try self.kernel.close(self.node, self.handle) }
     func stat() throws -> fuse_attr { try self.kernel.call(FUSE_GETATTR, self.node, as: fuse_attr_out.self).attr }
 
-    /// As the kernel does with the first page of a mapping.
-    func writeBack(_ bytes: [UInt8]) throws {
+    /// As the kernel does with a page of a mapping.
+    func writeBack(_ bytes: [UInt8], at offset: Int = 0) throws {
         var head = fuse_write_in()
+        head.offset = UInt64(offset)
         (head.fh, head.size, head.write_flags) = (self.handle, UInt32(bytes.count), UInt32(FUSE_WRITE_CACHE))
         _ = try self.kernel.call(FUSE_WRITE, self.node, [UInt8](value: head) + bytes)
     }

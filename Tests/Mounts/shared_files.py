@@ -1,5 +1,6 @@
 """Drawn programs that use one file on two mounts at once. Each function returns what has gone wrong, if anything."""
 
+import contextlib
 import fcntl
 import mmap
 import os
@@ -69,6 +70,27 @@ def map_without_a_lock(chance, paths):
     return None if stored == written else f"mappings have written {written}, and the file has {stored}"
 
 
+def map_one_page(chance, paths):
+    """Each machine writes to its own byte of one page. One of them may get an error, but what was synced stays."""
+    paths[0].write_bytes(bytes(PAGE))
+
+    def program(number, path, own):
+        synced = 0
+        with contextlib.suppress(OSError), path.open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapping:
+            for value in range(1, own.randrange(2, 5)):
+                mapping[number] = value
+                time.sleep(own.random() / 100)
+                mapping.flush()
+                synced = value
+        return synced
+
+    synced = together(chance, program, paths)
+    stored = list(paths[0].read_bytes()[:2])
+    if any(synced) and all(byte >= value for byte, value in zip(stored, synced, strict=True)):
+        return None
+    return f"mappings of one page have synced {synced}, and the file has {stored}"
+
+
 def follow_a_log(chance, paths):
     """Both machines append, and a reader on one of them never goes back."""
     paths[0].touch()
@@ -103,6 +125,6 @@ def follow_a_log(chance, paths):
 
 def findings(seed, folders):
     chance = random.Random(seed)
-    programs = (count_under_a_lock, map_without_a_lock, follow_a_log)
+    programs = (count_under_a_lock, map_without_a_lock, map_one_page, follow_a_log)
     outcomes = (program(chance, [folder / program.__name__ for folder in folders]) for program in programs)
     return [outcome for outcome in outcomes if outcome]

@@ -59,6 +59,20 @@ def test_the_second_machine_that_uses_a_file_as_shared_memory_gets_an_error(moun
             fcntl.lockf(other, fcntl.LOCK_SH)
 
 
+def test_of_two_mappings_that_change_one_page_without_a_lock_one_gets_an_error(mounts):
+    paths = [mount / "one page" for mount in mounts]
+    paths[0].write_bytes(bytes(4096))
+    synced = []
+    with contextlib.suppress(OSError), paths[0].open("r+b") as own, paths[1].open("r+b") as other:
+        with mmap.mmap(own.fileno(), 0) as first, mmap.mmap(other.fileno(), 0) as second:
+            first[0] = second[1] = 1
+            for offset, mapping in enumerate([first, second]):
+                mapping.flush()
+                synced.append(offset)
+    assert synced == [0]
+    assert [path.read_bytes()[:2] for path in paths] == [b"\1\0"] * 2
+
+
 def test_a_database_in_wal_mode_is_used_by_one_machine_at_a_time(mounts):
     here, there = (mount / "wal.db" for mount in mounts)
     with connect(here) as first:

@@ -193,6 +193,12 @@ struct FileImage {
         return found
     }
 
+    /// Whether nothing that was written or cut off here lies in `range`.
+    func isUnwritten(_ range: Range<UInt64>) -> Bool {
+        guard range.upperBound <= self.truncatedTo ?? .max else { return false }
+        return self.pieces(in: range).allSatisfy { $0.source == .object || $0.source == .hole }
+    }
+
     /// Nil where some of it is at the cluster, or there is more than `limit`.
     func contents(limit: Int) -> [UInt8]? {
         guard self.size <= UInt64(limit) else { return nil }

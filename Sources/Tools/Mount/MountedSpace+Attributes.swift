@@ -122,6 +122,7 @@ extension MountedSpace {
         if node.image == nil { node.image = FileImage(objectSize: node.file?.size ?? 0) }
         defer { self.dropImageUnlessOpen(of: node) }
         self.noteForeignChange(of: node, sizes: (node.size, size), origin: id)
+        if size < node.size { node.seenPages[id]?.noteCut(size..<node.size) }
         let draft = node.draft
         if self.hasLease, wasDirty || size != node.size {
             node.image?.truncate(to: size)

@@ -13,7 +13,7 @@ extension MountedSpace {
     /// Up to this size contents go into the log with the entry that names them.
     private static let smallBytes = 64 << 10
     /// Other mounts may write to the same file as fast as they can.
-    private static let mostAttempts = 100
+    static let mostAttempts = 100
     /// Compaction is expensive, and is left to a later commit if other mounts keep changing the file.
     private static let mostCompactions = 2
     /// Limits of one log entry.

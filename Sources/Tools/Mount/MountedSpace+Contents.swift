@@ -96,12 +96,15 @@ extension MountedSpace {
             inodes[id]?.openCount += 1
             if writesPages { inodes[id]?.pageWriters += 1 }
         }
+        let isMappable = Int32(bitPattern: flags) & O_ACCMODE == O_RDWR
+        let hasUnseenPages = isMappable && self.beginSeeingPages(of: node, id)
         let handle = FileHandle(
             losses: node.losses, isWriter: isWriter, writesPages: writesPages, isDirect: isDirect,
             isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0)
         return fuse_open_out(
             fh: self.handles.add(handle),
-            flags: (isKept ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0))
+            flags: (isKept && !hasUnseenPages ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0)
+        )
     }
 
     /// No notice keeps a reader that uses the kernel's cache safe from appends that pass it:
@@ -221,6 +224,7 @@ extension MountedSpace {
             node.lastTag = nil
             node.image = nil
             node.prefetched = nil
+            self.trimSeenPages(of: node)
             self.abortUploads(of: node)
         }
     }
@@ -235,6 +239,19 @@ extension MountedSpace {
 
     func read(_ node: Node, _ id: UInt64, _ handle: FileHandle, _ offset: UInt64, _ size: Int) throws(PosixError)
         -> [UInt8]
+    {
+        let changes = node.lock.withLock { node.foreignChanges }
+        let bytes = try self.contents(of: node, id, handle, offset, size)
+        guard !handle.isDirect else { return bytes }
+        let fileSize = bytes.count < size ? offset + UInt64(bytes.count) : .max
+        node.lock.withLock {
+            bytes.withUnsafeBytes { node.seenPages[id]?.note($0, at: offset, fileSize: fileSize, changes: changes) }
+        }
+        return bytes
+    }
+
+    private func contents(of node: Node, _ id: UInt64, _ handle: FileHandle, _ offset: UInt64, _ size: Int)
+        throws(PosixError) -> [UInt8]
     {
         guard offset <= UInt64(Int64.max) else { throw PosixError(EINVAL) }
         let lease = self.keeper.lease
@@ -360,6 +377,7 @@ extension MountedSpace {
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
             self.kernel.with { $0.noteWritten(offset..<offset + UInt64(bytes.count), of: node, through: id) }
+            node.seenPages[id]?.note(bytes, at: offset, fileSize: node.size, changes: node.foreignChanges)
             if offset % 4096 != 0 { node.hasTornPages = true }
             if let draft { try self.commit(node, orReturnTo: draft) }
         }
@@ -381,6 +399,7 @@ extension MountedSpace {
             let old = node.size
             if mode & (punches | zeros) != 0 {
                 node.image?.erase(offset..<offset + length)
+                node.seenPages[id]?.noteCut(offset..<offset + length)
                 self.kernel.with { $0.noteWritten(offset..<offset + length, of: node, through: id) }
             }
             if mode & keepsSize == 0, offset + length > node.size { node.image?.resize(to: offset + length) }
@@ -412,6 +431,7 @@ extension MountedSpace {
             throw error.code == ESTALE ? PosixError(EOPNOTSUPP) : error
         }
         self.kernel.with { $0.noteWritten(newOffset..<newOffset + length, of: node, through: id) }
+        node.seenPages[id]?.noteCut(newOffset..<newOffset + length)
         return fuse_write_out(size: UInt32(length), padding: 0)
     }
 
@@ -488,6 +508,7 @@ extension MountedSpace {
 
     func forgetChanges(of node: Node) {
         node.image?.revert(to: node.file?.size ?? 0)
+        node.replacedPages = [:]
         node.uncertainCommit = nil
         node.fence = nil
         node.newFields = []

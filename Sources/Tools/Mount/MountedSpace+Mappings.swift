@@ -19,11 +19,13 @@ extension MountedSpace {
             try self.prepare(.write, of: node)
             let old = node.size
             if seen == [range], self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
+                self.expectOriginals(in: range, of: node, id)
                 node.image?.write(bytes, at: offset)
             } else {
                 try self.merge(seen, of: bytes, at: offset, into: node, id)
             }
             self.noteForeignChange(of: node, sizes: (old, node.size), origin: id)
+            node.seenPages[id]?.note(bytes, at: offset, fileSize: range.upperBound, changes: node.foreignChanges)
         }
     }
 

@@ -8,7 +8,14 @@ extension MountedSpace {
         guard node.isDirty else { return }
         // A full bucket would refuse the parts that a truncation has just cut off.
         if node.image?.hasParts == true { try self.settleTransfers(of: node) }
+        guard node.replacedPages.isEmpty else { return try self.commitReplacedPages(of: node) }
+        try self.sendPatch(of: node, ifVersion: nil)
+    }
+
+    /// - Parameter base: if the file has another number than this by then, the patch is refused with `EEXIST`.
+    func sendPatch(of node: Node, ifVersion base: UInt64?) throws(PosixError) {
         var patch = FilePatch(self.address(of: node))
+        patch.base = base
         patch.changed = node.attributes.changed
         if let image = node.image, image.isChanged {
             self.fill(&patch, from: image, objectSize: node.file?.size ?? 0)

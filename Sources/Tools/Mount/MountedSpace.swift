@@ -63,6 +63,7 @@ package final class MountedSpace: Sendable {
     let clock: MountClock
     let repeatedCalls = RepeatedCalls()
     let checksums = ChecksumQueue()
+    let pageBudget = SeenPages.Budget()
     /// All that names something at the cluster holds it, and a directory's rename has it alone: else a file would be written under
     /// the directory's old name, and make that again.
     let names = SharedLock()

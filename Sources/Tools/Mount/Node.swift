@@ -47,6 +47,10 @@ final class Node: @unchecked Sendable {
     /// Those among them whose locks may include an exclusive one.
     var exclusiveOwners: Set<FileLock.Owner> = []
     var mapping = SharedMapping()
+    /// By the kernel's inode, for those that were opened so that they can be mapped.
+    var seenPages: [UInt64: SeenPages] = [:]
+    /// By their offsets.
+    var replacedPages: [UInt64: ReplacedPage] = [:]
     /// How often the kernel's pages became stale.
     var foreignChanges = 0
     var openCount = 0
