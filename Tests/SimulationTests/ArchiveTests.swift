@@ -24,6 +24,13 @@ import Testing
         }
     }
 
+    @Test(arguments: Strategy.allCases) func severalSpacesGetCommonMoments(strategy: Strategy) throws {
+        let reports = try Sweep(1...14).map { seed in
+            try self.run("\(seed)+archive=healthy+strategy=\(strategy.name)+workload=sharded+nodes=4")
+        }
+        #expect(reports.contains { $0.moments > 0 })
+    }
+
     @Test func aFencedSiteUploadsItsRemainder() throws {
         let reports = try Sweep(1...21).map { try self.run("\($0)+archive=promoted") }
         #expect(reports.contains { $0.lateBatches > 0 })

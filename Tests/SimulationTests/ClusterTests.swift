@@ -184,6 +184,7 @@ import Testing
         case .compactsUnarchived, .collectsUnarchived: [.archiveHasNoGap]
         case .joinsHistories: [.archiveReplays]
         case .completesWithoutChunks: [.archiveHasChunks]
+        case .holdsNoWrites: [.archiveHasOneMoment]
         case .promotesBeforeMarker: [.promotionMissesNothing]
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]

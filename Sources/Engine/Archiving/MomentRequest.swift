@@ -29,6 +29,8 @@ package struct StreamEnd: Hashable, Sendable, ArchiveCodable {
 package struct WriteHold: Equatable, Sendable, ArchiveCodable {
     /// With the tick that notices it, a hold ends within a second.
     package static let longest = Nanoseconds.milliseconds(800)
+    /// The archive's hold takes three round trips. It may come every second, so a node that hangs must cost little.
+    package static let brief = Nanoseconds.milliseconds(300)
 
     /// Random.
     package var token: UInt64

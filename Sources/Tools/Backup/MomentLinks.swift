@@ -3,9 +3,6 @@ import Replication
 
 /// Puts the requests of one moment to the nodes. One that fails is not asked again, so it delays the others only once.
 struct MomentLinks: MomentNodes {
-    /// The archive's hold takes three round trips. It may come every second, so a node that hangs must cost little.
-    private static let briefHold = Nanoseconds.milliseconds(300)
-
     let token = UInt64.random(in: 0 ... .max)
     private(set) var nodes: [Int]
     private let links: NodeLinks
@@ -23,7 +20,7 @@ struct MomentLinks: MomentNodes {
     mutating func prepare(_ streams: [StreamID]) -> Bool { self.askAll(.prepare(streams), for: StreamID.self).isEmpty }
 
     mutating func hold(_ streams: [StreamID]) {
-        self.tell(.hold(WriteHold(self.token, of: streams, for: Self.briefHold)))
+        self.tell(.hold(WriteHold(self.token, of: streams, for: WriteHold.brief)))
     }
 
     mutating func release() -> Set<StreamID> { Set(self.releaseAndFindHolders().keys) }

@@ -132,6 +132,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case archiveHasChunks
     /// A chain claims no moment before which it lacks an entry.
     case archivePeriodsAreWhole
+    /// A common moment that has a write has all writes that were committed before that one entered its log.
+    case archiveHasOneMoment
     /// A chain breaks only if faults took the entries or chunks that follow, or its log is too long to keep.
     case archiveHasNoGap
     /// Once healed, the archive can restore every space as it is.

@@ -14,7 +14,10 @@ extension SimulatedArchive {
         let batches = self.target.batches
         try self.check(restoring: batches, withSnapshots: true)
         try self.checkPromotion()
-        for stored in batches { try self.checkAgreed(stored.batch) }
+        for stored in batches {
+            try self.checkAgreed(stored.batch)
+            try self.checkMoment(of: stored.batch)
+        }
         self.report.batches = batches.count
         self.report.bases = self.target.bases.count
         self.report.chunks = self.target.chunks.count
@@ -34,6 +37,30 @@ extension SimulatedArchive {
                 .archivePeriodsAreWhole,
                 "batch \(batch.number) lacks entry \(next.index) of group \(group), and claims "
                     + "\(excess / 1_000_000) ms beyond it")
+        }
+    }
+
+    /// No stream's common position leaves out a write that was committed before another stream's last write was appended.
+    private func checkMoment(of batch: Batch) throws {
+        var included: [Entry] = []
+        var leftOut: [Entry] = []
+        let chains = batch.index?.chains.filter { $0.common != nil } ?? []
+        for chain in chains {
+            let (group, common) = (chain.source.stream.group, chain.common!.index)
+            func firstWrite(among indexes: StrideThrough<LogIndex>) -> [Entry] {
+                let entries = indexes.lazy.compactMap { self.history.entry($0, of: group) }
+                return entries.first { $0.kind == .commands }.map { [$0] } ?? []
+            }
+            included += firstWrite(among: stride(from: common, through: 1, by: -1))
+            leftOut += firstWrite(among: stride(from: common + 1, through: self.history[group].last, by: 1))
+        }
+        if chains.count > 1 { self.report.moments += 1 }
+        for cause in leftOut {
+            guard let effect = included.first(where: { self.times.mayHaveCaused(cause, $0) }) else { continue }
+            throw Violation(
+                .archiveHasOneMoment,
+                "the moment of batch \(batch.number) has entry \(effect.index) of group \(effect.group), but lacks the "
+                    + "earlier entry \(cause.index) of group \(cause.group)")
         }
     }
 

@@ -19,6 +19,7 @@ final class SimulatedArchive {
     /// Between two rounds.
     let interval: Nanoseconds
     var history = AgreedHistory()
+    private(set) var times = EntryTimes()
     var report = ArchiveReport()
     private(set) var isOver = false
     /// Of any node: what shapes a state is the same on all.
@@ -82,6 +83,7 @@ final class SimulatedArchive {
                 continue
             }
             self.history.note(view, of: group, at: node)
+            self.times.note(view, of: group, in: core, now: self.world.now)
             if self.keptLogs[node.index]?[group]?.life == node.life {
                 self.keptLogs[node.index]![group]!.note(view, share: core.logShare(of: group) ?? 0)
             } else {
@@ -188,6 +190,8 @@ package struct ArchiveReport: Sendable {
     /// Comparisons of a replay with the replicas: of states at any index, and of snapshots at checkpoints.
     package var statesCompared = 0
     package var snapshotsCompared = 0
+    /// Batches whose index has a common moment of several streams.
+    package var moments = 0
     /// Stored by the old site after the new one had read the archive.
     package var lateBatches = 0
 }

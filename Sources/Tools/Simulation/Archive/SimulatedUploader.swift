@@ -54,6 +54,17 @@ final class SimulatedUploader {
         }
         self.archive.history.follow(list.sources)
         self.uploader.follow(list)
+        self.findMoment(mayHold: true, then: self.fetch)
+    }
+
+    private func findMoment(mayHold: Bool, then next: @escaping () -> Void) {
+        SimulatedMomentSearch(by: self, mayHold: mayHold).run { ends in
+            if let ends { self.uploader.note(moment: ends) }
+            next()
+        }
+    }
+
+    private func fetch() {
         let questions = self.uploader.questions
         self.askAll { node in
             self.overreaching(ArchiveFeed(node.core!).answers(to: questions, ofLeader: true), at: node)
@@ -64,7 +75,7 @@ final class SimulatedUploader {
                 let own = answers.filter { $0.stream == question.stream }
                 return !own.isEmpty && own.allSatisfy { $0.stretch == nil }
             }
-            if lacking.isEmpty { self.store() } else { self.search(lacking) }
+            if lacking.isEmpty { self.recordMoment() } else { self.search(lacking) }
         }
     }
 
@@ -87,6 +98,15 @@ final class SimulatedUploader {
                 }
             }
             for chain in self.uploader.takeGaps() { self.archive.noteGap(in: chain, askedOf: replies.map(\.node)) }
+            self.recordMoment()
+        }
+    }
+
+    private func recordMoment() {
+        self.uploader.recordMoment()
+        guard !self.uploader.endsAtOneMoment else { return self.store() }
+        self.findMoment(mayHold: false) {
+            self.uploader.recordMoment()
             self.store()
         }
     }

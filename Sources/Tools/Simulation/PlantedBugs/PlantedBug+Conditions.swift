@@ -92,6 +92,7 @@ extension PlantedBug {
         case .collectsUnarchived: ["archive=failing", "workload=files", "faults=none"]
         case .joinsHistories: ["archive=failing", "workload=writes", "faults=total-power-cut,every=1000"]
         case .completesWithoutChunks: ["archive=failing", "workload=files", "faults=none"]
+        case .holdsNoWrites: ["archive=healthy", "workload=sharded", "nodes=4", "faults=slow-link"]
         case .promotesBeforeMarker: ["archive=promoted", "workload=writes", "faults=none"]
 
         default: []

@@ -98,6 +98,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case collectsUnarchived = "collects-unarchived"
     case joinsHistories = "joins-histories"
     case completesWithoutChunks = "completes-without-chunks"
+    case holdsNoWrites = "holds-no-writes"
     case promotesBeforeMarker = "promotes-before-marker"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
@@ -206,6 +207,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .collectsUnarchived: "Chunks are deleted as garbage before the entries that named them are archived."
         case .joinsHistories: "Where no replica can continue a chain, it goes on with whatever the log has now."
         case .completesWithoutChunks: "A bucket's entries enter the archive before their chunks."
+        case .holdsNoWrites: "Leaders take writes while the uploader reads where their streams end."
         case .promotesBeforeMarker: "A new site reads the last batches first, and then stores its marker."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
