@@ -72,13 +72,17 @@ class Disk:
 
         eventually(f"the last user of {self.path} to end", is_unmounted)
 
-    def cut_power(self) -> None:
-        """Loses what was not synced. The disk's users must have been killed."""
+    def die(self) -> None:
+        """From now on it gives input/output errors."""
         root = os.open(self.path, os.O_RDONLY)
         try:
             fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
         finally:
             os.close(root)
+
+    def cut_power(self) -> None:
+        """Loses what was not synced. The disk's users must have been killed."""
+        self.die()
         self._unmount()
         self._mount()
 

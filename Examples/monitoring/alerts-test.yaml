@@ -28,9 +28,15 @@ tests:
       - {eval_time: 90s, alertname: KintsugiNoNodeToSpare, exp_alerts: []}
   - interval: 1m
     input_series:
-      - {series: 'kintsugi_backup_age_seconds{job="kintsugi",instance="1"}', values: '0+60x140'}
-      - {series: 'kintsugi_backup_interval_seconds{job="kintsugi",instance="1"}', values: '3600x140'}
+      - {series: 'kintsugi_findings{job="kintsugi",instance="1",topic="backup-age"}', values: '0x120 1x20'}
+      - {series: 'kintsugi_findings{job="kintsugi",instance="1",topic="address"}', values: '0 1 0 1x5'}
     alert_rule_test:
+      - {eval_time: 1m, alertname: KintsugiFloatingAddressFails, exp_alerts: []}
+      - eval_time: 4m
+        alertname: KintsugiFloatingAddressFails
+        exp_alerts:
+          - exp_labels: {job: kintsugi, severity: page}
+            exp_annotations: {summary: "kintsugi: no host holds the floating address, or several do. Run kintsugi status."}
       - {eval_time: 119m, alertname: KintsugiBackupTooOld, exp_alerts: []}
       - eval_time: 135m
         alertname: KintsugiBackupTooOld

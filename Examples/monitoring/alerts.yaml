@@ -1,4 +1,5 @@
 # Prometheus alert rules. Give each cluster a scrape job whose name starts with "kintsugi".
+# The nodes judge what is wrong, in kintsugi_findings. Only the rules that warn ahead have thresholds of their own.
 groups:
   - name: kintsugi
     rules:
@@ -8,6 +9,18 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.job }}: no node serves {{ $labels.space }}. The console says what to do."
+      - alert: KintsugiFloatingAddressFails
+        expr: min by (job) (kintsugi_findings{topic="address"}) > 0
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }}: no host holds the floating address, or several do. Run kintsugi status."
+      - alert: KintsugiClientsRefused
+        expr: max by (job) (kintsugi_findings{topic="clients"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }}: a node keeps refusing clients. Run kintsugi status."
       - alert: KintsugiNotHealthy
         expr: min by (job) (kintsugi_health) > 0
         for: 15m
@@ -29,7 +42,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: writes were lost, or may have been. Run kintsugi incidents."
       - alert: KintsugiWritesQuarantined
-        expr: max by (job) (kintsugi_quarantined_writes) > 0
+        expr: max by (job) (kintsugi_findings{topic="quarantine"}) > 0
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }}: lost writes await a replay or a drop. Run kintsugi quarantine list."
@@ -64,11 +77,11 @@ groups:
         annotations:
           summary: "{{ $labels.space }} is close to its quota, where it refuses writes that add data."
       - alert: KintsugiCorruptionNotRepaired
-        expr: kintsugi_corruptions_open > 0
+        expr: max by (job) (kintsugi_findings{topic="corruption"}) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} cannot repair corrupt data. Run kintsugi scrub."
+          summary: "{{ $labels.job }}: a node cannot repair corrupt data. Run kintsugi scrub."
       - alert: KintsugiScrubOverdue
         expr: kintsugi_unverified_seconds > 1.5 * (kintsugi_scrub_interval_seconds > 0)
         for: 1h
@@ -76,24 +89,25 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not verified its data within scrub.interval."
       - alert: KintsugiCertificateNotRenewed
-        expr: kintsugi_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        expr: max by (job) (kintsugi_findings{topic="certificates"}) > 0
+        for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }}: the certificate expires within a week."
+          summary: "{{ $labels.job }}: a certificate is unusable, or expires soon. Run kintsugi status."
       - alert: KintsugiBackupFailing
-        expr: max by (job) (kintsugi_backup_failing) > 0
+        expr: max by (job) (kintsugi_findings{topic="backups"}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }}: scheduled backups fail. Run kintsugi backup status."
       - alert: KintsugiArchiveFailing
-        expr: max by (job) (kintsugi_archive_failing) > 0
+        expr: max by (job) (kintsugi_findings{topic="archive"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.job }}: recent writes are not archived. Run kintsugi backup status."
       - alert: KintsugiBackupTooOld
-        expr: min by (job) (kintsugi_backup_age_seconds) > 2 * max by (job) (kintsugi_backup_interval_seconds > 0)
+        expr: min by (job) (kintsugi_findings{topic="backup-age"}) > 0
         for: 10m
         labels: {severity: page}
         annotations:

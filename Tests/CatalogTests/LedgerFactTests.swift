@@ -55,6 +55,30 @@ import Testing
             window: .seconds(window), ceased: .seconds(length), back: .seconds(length))
     }
 
+    private func incidents(of conditions: NodeCondition...) -> [Incident] {
+        var facts = FactSet()
+        for condition in conditions { facts.conditions.take(condition) }
+        self.apply(.facts(Ledger.Report(of: NodeID(1), seen: 0, facts)), at: 200)
+        return self.catalog.incidents()
+    }
+
+    /// The stopped node samples P_r only after its return, and its absence is dated from its last sign of life.
+    @Test func aStoppedNodeIsNotInFullService() {
+        let stop = self.condition(.stopped, of: 3, by: 3, at: 100, window: 0, length: 3)
+        var sighting = self.condition(.killed, of: 3, by: 1, at: 100, window: 0, length: 3)
+        sighting.rates.samples[0] = .init(serving: 2, all: 3)
+        var absence = self.condition(.allDown, of: 3, by: 3, at: 102, window: 3, length: 1)
+        absence.rates.samples[0] = .init(serving: 3, all: 3)
+        #expect(self.incidents(of: stop, sighting, absence).map(\.rates.samples[0]) == [.init(serving: 2, all: 3)])
+    }
+
+    @Test func whatADeadDiskCannotReadIsNoIncidentOfItsOwn() {
+        let earlier = self.condition(.rot, of: 3, by: 3, at: 90, window: 0, length: 30)
+        let death = self.condition(.diskError, of: 3, by: 3, at: 100, window: 0, length: 20)
+        let later = self.condition(.rot, of: 3, by: 3, at: 105, window: 0, length: 15)
+        #expect(self.incidents(of: earlier, death, later).map(\.cause) == [.rot, .diskError])
+    }
+
     @Test func anIncidentStaysOpenWhileItsRequestsStillWait() {
         var (meter, facts) = (ServiceMeter(me: NodeID(1), run: 1), FactSet())
         facts.conditions.take(self.condition(.silent, of: 3, by: 1, at: 100, window: 0, length: 2))

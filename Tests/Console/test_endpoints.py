@@ -72,7 +72,9 @@ def test_metrics_rules_dashboard_and_api(cluster, tmp_path):
     run("promtool", "check", "rules", EXAMPLES / "alerts.yaml", tmp_path / "panels.yaml")
     used = set(re.findall(r"kintsugi_\w+", (EXAMPLES / "alerts.yaml").read_text() + " ".join(queries)))
     missing = {name for name in used if f"TYPE {name.removesuffix('_bucket')} " not in metrics}
-    assert missing == {"kintsugi_certificate_expiry_timestamp_seconds"}
+    assert missing == set()
+    for topic in re.findall(r'topic="[^"]+"', (EXAMPLES / "alerts.yaml").read_text()):
+        assert f"kintsugi_findings{{{topic}}} " in metrics
 
     # The stream of events never ends.
     flags = ["--exclude-path", "/api/v1/events", "--max-examples", 20, "--seed", 1, "--suppress-health-check", "all"]

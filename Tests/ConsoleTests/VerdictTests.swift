@@ -99,6 +99,50 @@ import Testing
         }
     }
 
+    @Test func whatClientsMeetWithIsAFinding() {
+        let faults: [(words: String, change: (inout ClientService) -> Void)] = [
+            ("requests for default keep failing or waiting at node 2", { $0.refused = ["default"] }),
+            ("node 2 keeps refusing writes to default", { $0.limited = ["default"] }),
+            ("node 2 has too many redis connections", { $0.crowded = ["redis"] }),
+            ("node 2 sends its clients elsewhere", { $0.diversion = "a reason" }),
+        ]
+        for (words, change) in faults {
+            var service = ClientService()
+            change(&service)
+            self.reports[1].service = service
+            self.expect(.degraded, words)
+        }
+    }
+
+    @Test func exactlyOneNodeHoldsTheFloatingAddress() {
+        func hold(by holders: Int...) {
+            for at in self.reports.indices {
+                self.reports[at].status.floating_address = "10.0.0.100"
+                self.reports[at].host = .init()
+                self.reports[at].host?.holds_address = holders.contains(at + 1)
+            }
+        }
+        hold()
+        self.expect(.degraded, "no node holds the floating address 10.0.0.100")
+        #expect(Overview(self.reports[0], peers: [], incidents: [], time: 0).verdict.findings.isEmpty)
+        hold(by: 1, 3)
+        self.expect(.degraded, "nodes 1, 3: each holds")
+        hold(by: 2)
+        self.expect(.healthy, "served")
+        #expect(self.overview().text.contains("Node 2 holds the floating address."))
+    }
+
+    @Test func aDeadDiskIsToBeReplaced() {
+        self.reports[1].status.state = .sick
+        self.reports[1].status.disk = .failed
+        self.reports[1].scrub.open = 3
+        let overview = self.overview()
+        #expect(overview.summary.action.title == "Replace the disk of node 2")
+        #expect(overview.summary.action.detail.contains("Replace a disk"))
+        #expect(overview.summary.repair.title == "Not automatic")
+        #expect(overview.verdict.problems(of: .corruption).isEmpty)
+    }
+
     @Test func backupsThatFailOrAreOverdueNeedAttention() {
         var status = BackupStatus()
         status.schedule = .init(target: "/vault", every_seconds: 3600, keep: 1, since: 0)

@@ -170,7 +170,9 @@ def test_plain_clients_resume(ssh, tmp_path, monkeypatch, address, faults):
     application = Application(site, tmp_path, monkeypatch)
     for fault in faults * ROUNDS:
         site.suffer(fault, application.write)
-    site.settle()
+    holder = site.hosts.index(site.settle()) + 1
+    eventually("the holder's name", lambda: f"Node {holder} holds the floating address." in site.ask("status"))
+    eventually("the time without a holder", lambda: "no host held the floating" in site.ask("incidents --json"))
     application.write()
 
 

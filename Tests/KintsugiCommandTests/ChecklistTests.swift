@@ -1,5 +1,6 @@
 import AdminAPI
 import Client
+import Console
 import Testing
 
 @testable import KintsugiCommand
@@ -22,6 +23,7 @@ import Testing
             report.resources.disk_free_bytes = 1000
             report.resources.disk_margin_bytes = 100
             report.console = "https://host:7401"
+            report.has_majority = true
             return report
         }
         var backups = BackupStatus()
@@ -32,9 +34,16 @@ import Testing
         let user = UserInfo(
             user: "shop", enabled: true, administrator: false, rights: [:], passwords: 1, access_keys: [])
         return Checklist(
-            flags: "--dir D", now: Self.now, isHealthy: true, health: "well", nodes: nodes, reports: reports,
+            flags: "--dir D", now: Self.now, nodes: nodes, reports: reports,
             spaces: [],
             users: [user], backups: backups, withoutPassword: [], ports: [])
+    }
+
+    private static func findings(of unjudged: Checklist) -> [Checklist.Finding] {
+        var list = unjudged
+        list.reports[0].backups = .init(list.backups, now: Self.now)
+        list.verdict = Overview(list.reports[0], peers: list.reports, incidents: [], time: Self.now).verdict
+        return list.findings
     }
 
     private func expect(
@@ -43,13 +52,13 @@ import Testing
     ) {
         var list = Self.sound()
         change(&list)
-        let found = list.findings.filter { $0.level != .ok }
+        let found = Self.findings(of: list).filter { $0.level != .ok }
         #expect(found.map { "\($0.level) \($0.check)" } == ["\(level) \(check)"], sourceLocation: location)
         #expect(found.first?.command?.contains(fix) == true, "\(found)", sourceLocation: location)
     }
 
     @Test func aSoundClusterPassesEveryCheck() {
-        let findings = Self.sound().findings
+        let findings = Self.findings(of: Self.sound())
         #expect(findings.count == 10)
         #expect(findings.allSatisfy { $0.level == .ok })
     }
@@ -99,6 +108,15 @@ import Testing
         }
         self.expect(.problem, in: "clocks", fix: "timedatectl") { $0.reports[2].status.clock_ahead_ms = -9000 }
         self.expect(.advice, in: "disks", fix: "space list") { $0.reports[2].resources.disk_free_bytes = 150 }
-        self.expect(.problem, in: "disks", fix: "space list") { $0.reports[2].resources.disk_free_bytes = 99 }
+        self.expect(.problem, in: "disks", fix: "status") { $0.reports[2].resources.disk_free_bytes = 99 }
+    }
+
+    @Test func itListsEveryFindingOfTheVerdict() {
+        var list = Self.sound()
+        list.reports[0].quarantined_writes = 1
+        list.reports[1].scrub.open = 1
+        list.reports[2].fails_snapshots = true
+        let found = Self.findings(of: list).filter { $0.level == .problem }
+        #expect(found.map(\.check) == ["health", "health", "disks"], "\(found)")
     }
 }

@@ -76,6 +76,29 @@ import Testing
         #expect([failover.from, failover.to] == [NodeID(1), NodeID(3)] && failover.loss.isNone)
     }
 
+    /// Node 3 was PostgreSQL's primary. It is back long before the copy on node 2 can rule out a loss.
+    @Test func anIncidentClosesOnlyWhenItsLossIsSettled() throws {
+        var space = SupervisedSpace()
+        func supervise(loss: WriteLoss, recovering: [NodeID]) {
+            var failover = Failover(
+                of: .default, term: 1000, from: NodeID(3), to: NodeID(1), at: WallTime(nanoseconds: 0))
+            (failover.loss, failover.isSupervised) = (loss, true)
+            (space.term, space.isServing, space.recovering, space.failovers) = (1000, true, recovering, [failover])
+            for core in self.cluster.cores.values { core.book.supervise(.default, as: space) }
+        }
+        self.cluster.stop(3)
+        self.cluster.run(.seconds(1))
+        supervise(loss: .uncounted, recovering: [NodeID(2)])
+        self.cluster.run(.seconds(1))
+        self.cluster.start(3)
+        self.cluster.run(.seconds(20))
+        let waiting = try self.faults()[0]
+        #expect(waiting.state == .repaired && waiting.back != nil && waiting.failovers.map(\.loss) == [.uncounted])
+        supervise(loss: .exactly(0), recovering: [])
+        let settled = try self.faults()[0]
+        #expect(settled.state == .closed && settled.failovers.map(\.loss) == [.exactly(0)])
+    }
+
     @Test func aFaultClosesWhileAnotherNodeIsAway() throws {
         self.cluster.stop(3)
         self.cluster.run(.seconds(5))
@@ -149,6 +172,24 @@ import Testing
         for fault in try self.faults(3) {
             #expect(fault.cause == .diskFull && (9...11).contains(self.seconds(fault.outage) ?? 0))
         }
+    }
+}
+
+@Suite struct UncountableLossTests {
+    @Test func anIncidentDoesNotAwaitAPrimaryWhoseDiskIsLost() throws {
+        let cluster = CoreCluster(3)
+        cluster.strategy = .primaryBackup
+        cluster.start(1, 2, 3)
+        cluster.run(.seconds(5))
+        let primary = try #require(cluster.leaders().first)
+        cluster.stop(primary)
+        cluster.run(.seconds(3))
+        cluster.wipe(primary)
+        cluster.start(primary)
+        cluster.run(.seconds(20))
+        let incidents = cluster.cores[primary % 3 + 1]!.incidents()
+        #expect(incidents.allSatisfy { $0.state == .closed })
+        #expect(incidents.flatMap(\.failovers).contains { $0.loss.count == nil })
     }
 }
 

@@ -56,6 +56,29 @@ def test_the_cluster_and_the_clients_have_time_to_notice(second):
     assert not judge(OUTAGE, sample(second, "Healthy", []))
 
 
+def at_node(node, failing, step=1):
+    return [Write(second, second + 0.1, second not in failing, node) for second in range(0, 100, step)]
+
+
+@pytest.mark.parametrize(
+    ("attempts", "verdict", "second", "stalls", "is_found"),
+    [
+        (at_node(2, range(10, 20)), "Healthy", 15, [], True),
+        (at_node(2, range(10, 20)), "Degraded", 15, [], False),
+        (at_node(2, range(10, 20)), "Healthy", 14, [], False),
+        (at_node(2, range(10, 20)), "Healthy", 19, [], False),
+        (at_node(2, range(10, 20)), "Healthy", 15, [Span(11, 13)], False),
+        (at_node(2, {*range(10, 20)} - {12}), "Healthy", 15, [], False),
+        (at_node(2, range(10, 30), step=5), "Healthy", 17, [], False),
+        ([Write(10, 30, False, 2)], "Healthy", 20, [], False),
+    ],
+)
+def test_five_seconds_of_refusals_at_one_node_are_not_healthy(attempts, verdict, second, stalls, is_found):
+    history = History({}, [sample(second, verdict)], stalls, [], 100, {"cache": at_node(1, []) + attempts})
+    expected = ["Healthy, although node 2 had refused cache for 5 s"] if is_found else []
+    assert [finding.text for finding in judge_account(history)] == expected
+
+
 def test_a_write_that_hangs_is_an_outage():
     assert judge([*writes()[:10], Write(10, 100, False)], sample(40, "Healthy"))
     assert judge([*writes()[:10], Write(10, 90, True)], sample(40, "Healthy"))

@@ -90,22 +90,18 @@ def lost(count, bound, **fields):
         (incident(), [], "it is gone", True),
         (incident(), [lost(0, 0)], "0 failovers -> 1", False),
         (lost(0, 0), [lost(0, 0, to=3)], "to 1 -> 3", False),
-        (lost(None, 9), [lost(None, 5, space_dropped=True)], None, False),
-        (lost(None, 9), [lost(4, 4, quarantine="q-1")], None, False),
-        (lost(None, 9), [lost(10, 10)], "writes_lost of cache [0, 9] -> [10, 10]", True),
-        (lost(4, 4), [lost(None, 4)], "writes_lost of cache [4, 4] -> [0, 4]", True),
-        (lost(4, 4), [lost(0, 0)], "writes_lost of cache [4, 4] -> [0, 0]", True),
-        (lost(None, 9, wal_bytes_lost_max=8), [lost(1, 1, wal_bytes_lost=9, wal_bytes_lost_max=8)], None, False),
-        (
-            lost(1, 1, wal_bytes_lost=8),
-            [lost(1, 1, wal_bytes_lost=9)],
-            "wal_bytes_lost of cache [8, 8] -> [9, 9]",
-            True,
-        ),
+        (lost(None, 9), [lost(None, 9, space_dropped=True)], None, False),
+        (lost(4, 4), [lost(4, 4, quarantine="q-1")], None, False),
+        (lost(None, 9), [lost(None, 5)], "writes_lost_max 9 -> 5", False),
+        (lost(None, 9), [lost(4, 4)], "writes_lost None -> 4; writes_lost_max 9 -> 4", False),
+        (lost(None, 9), [lost(10, 10)], "writes_lost None -> 10; writes_lost_max 9 -> 10", False),
+        (lost(4, 4), [lost(None, 4)], "writes_lost 4 -> None", False),
+        (lost(4, 4), [lost(0, 0)], "writes_lost 4 -> 0; writes_lost_max 4 -> 0", False),
+        (lost(1, 1, wal_bytes_lost=8), [lost(1, 1, wal_bytes_lost=9)], "wal_bytes_lost 8 -> 9", False),
     ],
 )
 @pytest.mark.parametrize("is_current", [True, False])
-def test_a_closed_line_only_narrows_its_loss(before, after, change, may_be_lag, is_current):
+def test_a_closed_line_does_not_change(before, after, change, may_be_lag, is_current):
     lines = ClosedLines()
     assert lines.check([before], is_current) == []
     expected = [f"closed incident 1 has changed: {change}"] if change and (is_current or not may_be_lag) else []

@@ -4,13 +4,18 @@ import math
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import cached_property
 from itertools import groupby, pairwise
 from typing import Any, NamedTuple
 
 VERDICTS = ("Healthy", "Degraded", "Unavailable")
 # After so long an outage, the cluster has to know.
 OUTAGE_SECONDS = 20
+# After so long a time of refusals at one node, the verdict has to say so.
+REFUSAL_SECONDS = 5
+# A refused client tries again within this time. Nothing is known of a longer one between two attempts.
+RETRY_SECONDS = 1.5
 # A client can take this long to notice that an outage is over.
 RECOVERY_SECONDS = 10
 # A shorter "Unavailable" may be true of an election, through which the clients' requests waited.
@@ -68,6 +73,28 @@ class Finding:
 
 
 @dataclass(frozen=True)
+class Refusal(Span):
+    """From the first to the last of a series of attempts at one node, all of which failed."""
+
+    kind: str
+    node: int
+
+
+def refusals(writes: Mapping[str, Sequence[Write]]) -> list[Refusal]:
+    """A series ends when its last attempt begins, because a client may wait on a connection that a past fault broke."""
+    found = []
+    for kind, of_kind in writes.items():
+        for node in sorted({write.node for write in of_kind if write.node is not None}):
+            attempts = sorted((write for write in of_kind if write.node == node), key=lambda write: write.began)
+            failures = [list(run) for is_ok, run in groupby(attempts, lambda each: each.is_acknowledged) if not is_ok]
+            for failed in failures:
+                for series in _joined(failed, RETRY_SECONDS):
+                    last = max(write.began for write in failed if write.began <= series.ended)
+                    found.append(Refusal(series.began, last, kind, node))
+    return found
+
+
+@dataclass(frozen=True)
 class History:
     # By kind, of the clients that move to another node after an error.
     writes: Mapping[str, Sequence[Write]]
@@ -77,6 +104,19 @@ class History:
     # There was a space without clients, which may really have been unavailable.
     unwatched: Sequence[Span]
     now: float
+    # By kind, also of the clients that stay at their node.
+    all_writes: Mapping[str, Sequence[Write]] = field(default_factory=dict)
+
+    @cached_property
+    def _refusals(self) -> list[Refusal]:
+        return refusals(self.all_writes)
+
+    def refused(self, sample: Sample) -> list[Refusal]:
+        """Those that had lasted long enough when this sample began, and went on after it."""
+        window = Span(sample.began - REFUSAL_SECONDS, sample.ended)
+        if any(stall.overlaps(window) for stall in self.stalls):
+            return []
+        return [each for each in self._refusals if each.began <= window.began and window.ended <= each.ended]
 
     def failing(self, sample: Sample) -> list[str]:
         """The kinds whose clients failed from long before this sample until well after it."""
@@ -106,7 +146,7 @@ def _succeed_throughout(writes: Sequence[Write], window: Span) -> bool:
 
 def judge_account(history: History) -> list[Finding]:
     """The first breach of each rule."""
-    rules = (_unknown_verdicts, _false_health, _unrecorded_outages, _false_alarms)
+    rules = (_unknown_verdicts, _false_health, _unreported_refusals, _unrecorded_outages, _false_alarms)
     return [finding for rule in rules if (finding := next(rule(history), None))]
 
 
@@ -120,6 +160,15 @@ def _false_health(history: History) -> Iterator[Finding]:
     for sample in history.samples:
         if sample.verdict == "Healthy" and (kinds := history.failing(sample)):
             yield Finding(f"Healthy, although the clients of {', '.join(kinds)} had failed for 20 s", sample)
+
+
+def _unreported_refusals(history: History) -> Iterator[Finding]:
+    for sample in history.samples:
+        for refusal in history.refused(sample) if sample.verdict == "Healthy" else []:
+            seconds = sample.began - refusal.began
+            yield Finding(
+                f"Healthy, although node {refusal.node} had refused {refusal.kind} for {seconds:.0f} s", sample
+            )
 
 
 def _unrecorded_outages(history: History) -> Iterator[Finding]:
@@ -148,15 +197,15 @@ def longest_outage(writes: Sequence[Write], healthy: Collection[int]) -> Span:
     outages = [Span(0, 0)]
     for after, until in pairwise([-math.inf, *acknowledged, math.inf]):
         if waiting := [write for write in tried if write.began < until and write.ended > after]:
-            outages += [Span(max(after, each.began), min(until, each.ended)) for each in _joined(waiting)]
+            outages += [Span(max(after, each.began), min(until, each.ended)) for each in _joined(waiting, SLOW_SECONDS)]
     return max(outages, key=lambda outage: outage.seconds)
 
 
-def _joined(spans: Sequence[Span]) -> list[Span]:
+def _joined(spans: Sequence[Span], gap: float) -> list[Span]:
     """Nothing is known of a longer time between two attempts."""
     joined: list[Span] = []
     for span in sorted(spans, key=lambda span: span.began):
-        if joined and span.began - joined[-1].ended <= SLOW_SECONDS:
+        if joined and span.began - joined[-1].ended <= gap:
             joined[-1] = Span(joined[-1].began, max(joined[-1].ended, span.ended))
         else:
             joined.append(span)

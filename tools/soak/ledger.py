@@ -1,6 +1,5 @@
 """Compares the ledger with the faults that were injected, and with what clients saw. Pure."""
 
-import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -18,9 +17,8 @@ BACKDATING_SECONDS = 1.5
 DELAY_TOLERANCE = 0.2
 DELAY_TOLERANCE_SECONDS = 0.05
 CUT_CAUSES = {"isolated", "no answer", "link down"}
-# Of a failover: each count with its bound, and what refers to the present.
-LOSSES = {"writes_lost": "writes_lost_max", "wal_bytes_lost": "wal_bytes_lost_max"}
-MUTABLE_FIELDS = {*LOSSES, *LOSSES.values(), "quarantine", "space_dropped"}
+# Of a failover. They refer to the present.
+MUTABLE_FIELDS = {"quarantine", "space_dropped"}
 
 
 @dataclass(frozen=True)
@@ -155,12 +153,12 @@ class ClosedLines:
         self._reported: set[tuple[int, str]] = set()
 
     def check(self, ledger: Sequence[Any], is_current: bool) -> list[Finding]:
-        """A ledger that is not current may be a lagging node's, which lacks closures and counts."""
+        """A ledger that is not current may be a lagging node's, which lacks closures."""
         shown = {each["id"]: each for each in ledger if each["id"] and (is_current or each["state"] == "closed")}
         findings = []
         for number, old in self._lines.items():
             if number in shown:
-                change = "; ".join(_changes(old, shown[number], is_current))
+                change = "; ".join(_changes(old, shown[number]))
             else:
                 change = "it is gone" if is_current else ""
             if change and (number, change) not in self._reported:
@@ -171,7 +169,7 @@ class ClosedLines:
         return findings
 
 
-def _changes(old: Any, new: Any, is_current: bool) -> Iterator[str]:
+def _changes(old: Any, new: Any) -> Iterator[str]:
     if old == new:
         return
     yield from _differences(old, new, ignored={"groups"})
@@ -180,22 +178,11 @@ def _changes(old: Any, new: Any, is_current: bool) -> Iterator[str]:
         return
     for before, after in zip(old["groups"], new["groups"], strict=True):
         yield from _differences(before, after, ignored=MUTABLE_FIELDS)
-        for field in LOSSES:
-            was, now = _range(before, field), _range(after, field)
-            if is_current and (now[0] < was[0] or now[1] > was[1]):
-                yield f"{field} of {before['group']} {was} -> {now}"
 
 
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any], ignored: set[str]) -> list[str]:
     fields = sorted({*old, *new} - ignored)
     return [f"{each} {old.get(each)} -> {new.get(each)}" for each in fields if old.get(each) != new.get(each)]
-
-
-def _range(failover: Any, field: str) -> list[float]:
-    count = failover.get(field)
-    # The count of WAL includes what no client has heard of, and its bound does not.
-    bound = math.inf if field == "wal_bytes_lost" else failover.get(LOSSES[field], math.inf)
-    return [0, bound] if count is None else [count, count]
 
 
 class Targets:

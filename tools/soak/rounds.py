@@ -68,6 +68,7 @@ class Rounds:
         self._judged_samples = 0
         self._verdicts = Counter[str]()
         self._samples_in_outages = 0
+        self._samples_in_refusals = 0
 
     def run(self) -> None:
         with self._reporting():
@@ -94,7 +95,10 @@ class Rounds:
             self._audit.table(),
             f"Rounds that covered each pair\n{self.faults.table('fault')}\n{self.commands.table('command')}",
             self._review.targets.table(),
-            f"Verdicts: {verdicts}; {self._samples_in_outages} in outages. {len(self._watch.stalls)} stalls",
+            (
+                f"Verdicts: {verdicts}; {self._samples_in_outages} in outages, "
+                f"{self._samples_in_refusals} while a node refused. {len(self._watch.stalls)} stalls"
+            ),
         ]
         return "\n\n".join(parts + self.findings.entries)
 
@@ -350,8 +354,13 @@ class Rounds:
             return
         self._judged_samples += len(samples)
         now = time.monotonic()
-        writes = self._writes(samples[0].began - 2 * OUTAGE_SECONDS)
-        history = History(writes, samples, list(self._watch.stalls), self._unwatched, now)
+        since = samples[0].began - 2 * OUTAGE_SECONDS
+        all_writes = {
+            kind: [each for one in self._writers if one.kind == kind for each in one.finished_writes(since)]
+            for kind in self._options.kinds
+        }
+        history = History(self._writes(since), samples, list(self._watch.stalls), self._unwatched, now, all_writes)
+        self._samples_in_refusals += sum(bool(sample.status and history.refused(sample)) for sample in samples)
         self._verdicts.update(sample.verdict for sample in samples)
         self._samples_in_outages += sum(bool(sample.status and history.failing(sample)) for sample in samples)
         self._report(*judge_account(history))

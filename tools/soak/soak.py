@@ -92,7 +92,7 @@ def main() -> int:
         cluster.flags += ["--checkpoint-seconds", "10"]
         cluster.start(*NODES)
         writers = start_writers(cluster, options.strategy, options.kinds, options.load)
-        with Watch(cluster, options.plant, options.poll) as watch:
+        with Watch(cluster, writers, options.plant, options.poll) as watch:
             rounds = Rounds(cluster, writers, watch, options)
             try:
                 rounds.run()

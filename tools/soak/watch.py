@@ -11,25 +11,30 @@ from typing import Any, Self
 
 from harness.network import RoutedCluster
 from harness.nodes import NODES, Failure
-from judge import Sample, Span
+from judge import REFUSAL_SECONDS, Sample, Span
+from writers import Writer
 
 PAUSE_SECONDS = 2
 ANSWER_SECONDS = 30
 STALL_SECONDS = 1.5
+URGENT_PAUSE_SECONDS = 0.5
 
 
 class Watch:
-    def __init__(self, cluster: RoutedCluster, planted_verdict: str | None, pause: float) -> None:
+    def __init__(
+        self, cluster: RoutedCluster, writers: Sequence[Writer], planted_verdict: str | None, pause: float
+    ) -> None:
         self.samples: list[Sample] = []
         self.stalls: list[Span] = []
         self._cluster = cluster
+        self._writers = writers
         self._planted_verdict = planted_verdict
         self._pause = pause
         self._is_due = threading.Event()
         self._is_over = threading.Event()
 
     def __enter__(self) -> Self:
-        for work in self._ask_in_turn, self._note_stalls:
+        for work in self._ask_in_turn, self._note_stalls, self._follow_refusals:
             threading.Thread(target=work, daemon=True).start()
         return self
 
@@ -55,6 +60,12 @@ class Watch:
             if now - due > STALL_SECONDS:
                 self.stalls.append(Span(due, now))
             due = now + PAUSE_SECONDS
+
+    def _follow_refusals(self) -> None:
+        """The verdict is owed from the moment at which a node has refused a client for long enough."""
+        while not self._is_over.wait(URGENT_PAUSE_SECONDS):
+            if any(not writer.moves and writer.seconds_refused() >= REFUSAL_SECONDS for writer in self._writers):
+                self.hurry()
 
     def _ask_in_turn(self) -> None:
         node = NODES[0]

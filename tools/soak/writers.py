@@ -60,6 +60,11 @@ class Writer:
         recent = itertools.takewhile(lambda write: write.began >= since, reversed(self._writes))
         return any(write.is_acknowledged for write in recent)
 
+    def seconds_refused(self) -> float:
+        """For how long its writes have been failing."""
+        failed = list(itertools.takewhile(lambda write: not write.is_acknowledged, reversed(self._writes)))
+        return time.monotonic() - failed[-1].began if failed else 0
+
     def longest_pause(self, span: Span) -> float:
         times = [write.ended for write in self.writes(span.began) if write.is_acknowledged and write.ended < span.ended]
         return max(later - earlier for earlier, later in itertools.pairwise([span.began, *times, span.ended]))

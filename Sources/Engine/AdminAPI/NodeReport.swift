@@ -142,6 +142,8 @@ package struct NodeReport: Codable, Equatable, Sendable {
     package var new_disks: [Int] = []
     /// Why the node would not serve a client; nil if it would.
     package var not_ready: String?
+    /// Missing before 0.10.0.
+    package var service: ClientService?
     /// For each peer that has been heard, the time since its last heartbeat.
     package var silence_ms: [Int: Int] = [:]
     /// Lost writes that nobody has replayed or dropped yet, whether or not an incident lists them.

@@ -44,6 +44,7 @@ package struct DiskState: OpenEnum {
     package static let full = Self("disk full")
     package static let stuck = Self("stuck disk")
     package static let readOnly = Self("read-only")
+    package static let failed = Self("i/o error")
 
     package let text: String
     package init(_ text: String) { self.text = text }

@@ -53,6 +53,7 @@ extension Runtime {
         self.sampleEachSecond(monitor, now: began)
         self.countTurnedAway(monitor.takeTurnedAway())
         var snapshot = NodeSnapshot(self.report())
+        self.reviewClients(by: snapshot.report, monitor)
         snapshot.incidentsJSON = self.latestIncidents()
         snapshot.events = self.metrics.counters
         snapshot.syncs = self.monitoring.syncs
@@ -139,6 +140,7 @@ extension Runtime {
         report.last_hour = self.monitoring.load.minutes
         report.clients = self.monitoring.clients
         report.slowest = self.monitoring.slowest
+        report.service = self.clientService(by: report)
         return report
     }
 
@@ -148,15 +150,6 @@ extension Runtime {
             self.monitoring.backups = BackupStatus(version: record.version, json: record.status)
         }
         return self.monitoring.backups
-    }
-
-    /// A space that is unavailable is no reason: it is so on every node, and the others still serve.
-    private func whyNotReady(hasMajority: Bool) -> String? {
-        if self.monitoring.isStopping { return "the node is stopping" }
-        if self.core.proof.refusesToFound { return "the node has served before, and its data directory is empty" }
-        if let advice = self.rollbackAdvice { return "the node's disk is an older copy: \(advice)" }
-        guard hasMajority else { return "the node cannot reach a majority" }
-        return self.hasServed ? nil : "the node is loading its data"
     }
 
     private func progress(_ status: NodeStatus) -> NodeReport.Progress? {

@@ -317,6 +317,7 @@ final class Runtime {
         self.scheduleTick()
         self.begin()
         self.readHeartbeats()
+        self.followFloatingAddress()
         self.core.tick()
         if Clock.now - self.secondBegan >= .seconds(1) {
             self.secondBegan = Clock.now

@@ -115,6 +115,8 @@ extension NodeCore {
         case .memory(let ceiling, let unpinned):
             self.memory.receiveMemoryLevel(ceiling: ceiling, unpinned: unpinned, fromPeer: at)
         case .disk(let level): self.roster.peers[at].disk = level
+        case .offer(let offer): self.health.clients.hear(offer, fromPeer: at)
+        case .sighting(let sighting): self.health.address.hear(sighting, fromPeer: at)
         case .hints(let hints): self.memory.receive(hints: hints, of: id)
         case .askContents(let ticket, let catalog):
             self.contents.receiveContentsQuestion(ticket, catalog: catalog, from: member.node)

@@ -83,6 +83,8 @@ package enum Feature: Sendable {
     case waitingLines
     /// A time entry can set a cache's clock back, and an expiry that was given as a date is stored as one.
     case correctedClocks
+    /// Nodes tell each other what their clients meet with and who holds the floating address. The ledger records its absence.
+    case clientService
     /// Leaders hold writes for a backup's moment, a bucket's snapshot can be a decision, and the archive has common positions.
     case commonMoments
     /// A cache installs its contents in one step, and a space of kind `postgres` can begin with the archive's files.
@@ -111,7 +113,7 @@ package enum Feature: Sendable {
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
-            .lingeringLocks:
+            .clientService, .lingeringLocks:
             10
         }
     }

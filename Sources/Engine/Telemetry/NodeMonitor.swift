@@ -53,6 +53,7 @@ package final class NodeMonitor: Sendable {
         var recent = RequestCounts()
         var slow = SlowRequests()
         var turnedAway: [String: UInt64] = [:]
+        var crowdedPorts: Set<ClientProtocol> = []
     }
 
     private let published = Mutex(Published())
@@ -107,11 +108,14 @@ package final class NodeMonitor: Sendable {
         return Probe(ok: false, reason: "the core has been stalled for \(seconds) s")
     }
 
+    /// Whether clients should come here, be it through a load balancer or the floating address.
     package var readiness: Probe {
         guard let report = self.snapshot?.report else {
             return Probe(ok: false, reason: "the node is starting or stopping")
         }
-        guard let reason = self.liveness.reason ?? report.not_ready else { return Probe(ok: true) }
+        guard let reason = self.liveness.reason ?? report.not_ready ?? report.service?.diversion else {
+            return Probe(ok: true)
+        }
         return Probe(ok: false, reason: reason, progress: report.progress)
     }
 
@@ -152,6 +156,13 @@ package final class NodeMonitor: Sendable {
     }
 
     package func takeTurnedAway() -> [String: UInt64] { self.counted.withLock { exchange(&$0.turnedAway, with: [:]) } }
+
+    /// A server has refused a connection, because it has too many.
+    package func noteCrowding(of port: ClientProtocol) { self.counted.withLock { _ = $0.crowdedPorts.insert(port) } }
+
+    package func takeCrowdedPorts() -> Set<ClientProtocol> {
+        self.counted.withLock { exchange(&$0.crowdedPorts, with: []) }
+    }
 
     /// Returns all requests since the last call, and forgets the totals of dropped spaces.
     package func takeRecentRequests(keeping spaces: Set<String>) -> RequestCounts {

@@ -3,6 +3,7 @@ import DequeModule
 import Listening
 import Logging
 import NIOCore
+import Node
 import Replication
 import Sharding
 
@@ -146,7 +147,7 @@ final class RedisConnection: ChannelInboundHandler {
         if self.server.options.tls == nil { self.writer = SocketWriter(context.channel, isPlain: true) }
         self.remoteAddress = Self.text(context.remoteAddress)
         self.localAddress = Self.text(context.localAddress)
-        if !self.server.opened(self) {
+        if !self.server.opened(self, isLocal: (try? context.channel.isLocalClient()) == true) {
             self.write(Array("-ERR max number of clients reached\r\n".utf8))
             self.closeAfterReplies()
         }

@@ -45,6 +45,7 @@ final class RedisFrontEnd {
         options.authenticator = configuration.authenticator
         options.tls = configuration.tls
         options.local = local
+        options.monitor = configuration.monitor
         options.provingLoop = context.serverLoop
         self.node = node
         self.context = context

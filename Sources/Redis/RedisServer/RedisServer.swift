@@ -19,6 +19,7 @@ package struct RedisServerOptions: Sendable {
     package var password: String?
     package var authenticator = Authenticator()
     package var maxClients: Int
+    var monitor: NodeMonitor?
     package var maxMemory: Int
     /// Bytes of replies that wait for a client to read them, beyond which it is cut off.
     package var outputLimit: Int
@@ -310,14 +311,19 @@ package final class RedisServer {
         return self.lastID
     }
 
+    /// Beyond `max-clients`, so that an operator on the host can still ask a node whose clients have taken all places.
+    private static let placesForOperators = 16
+
     /// Whether there is room for one more.
-    func opened(_ connection: RedisConnection) -> Bool {
+    /// - Parameter isLocal: it has come by one of the `LocalSockets`.
+    func opened(_ connection: RedisConnection, isLocal: Bool) -> Bool {
         // Sentinel clients need no password, so they may take only half of the places.
         let isSentinel = connection.port == .sentinel
-        guard self.connections.count < self.options.maxClients,
+        guard self.connections.count < self.options.maxClients + (isLocal ? Self.placesForOperators : 0),
             !isSentinel || 2 * self.discovery.sentinelClients.count < self.options.maxClients
         else {
             self.traffic.refused += 1
+            self.options.monitor?.noteCrowding(of: .redis)
             return false
         }
         self.traffic.connections += 1

@@ -200,7 +200,10 @@ final class S3Listener: Sendable {
     private func keep(_ channel: any Channel) throws {
         let id = ObjectIdentifier(channel)
         try self.channels.withLock { channels in
-            guard channels.count <= self.options.maxConnections else { throw TooMany() }
+            guard channels.count <= self.options.maxConnections else {
+                self.options.monitor?.noteCrowding(of: .s3)
+                throw TooMany()
+            }
             channels[id] = channel
         }
         channel.closeFuture.whenComplete { _ in self.channels.withLock { $0[id] = nil } }

@@ -94,7 +94,7 @@ package final class ConsoleServer {
             self.incidentMetrics.follow(self.ledger.entries ?? [], node: snapshot.report.status.id)
         }
         var report = snapshot.report
-        report.not_ready = self.monitor.readiness.reason
+        report.not_ready = self.monitor.liveness.reason ?? report.not_ready
         return report
     }
 

@@ -40,6 +40,14 @@ extension PrometheusText {
         self.gauge(
             "nodes_unchecked", overview.verdict.unchecked.count,
             "Nodes that are up, and that the verdict could not check.")
+        self.family("findings", .gauge, "How many of the verdict's findings have this topic.")
+        for topic in Verdict.Topic.allCases {
+            self.sample(overview.verdict.problems(of: topic).count, ["topic": topic.rawValue])
+        }
+        self.family("address_held", .gauge, "1 if this host has the floating address. Missing without one.")
+        if let isHeld = overview.nodes.first(where: { $0.id == overview.node })?.holds_address {
+            self.sample(isHeld ? 1 : 0)
+        }
         self.family("space_served", .gauge, "1 if some node serves the space.")
         for space in overview.spaces {
             self.sample(overview.verdict.unserved.contains(space.name) ? 0 : 1, ["space": space.name])

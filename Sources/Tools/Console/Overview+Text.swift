@@ -5,8 +5,8 @@ extension Overview {
     /// The screen of `kintsugi top`.
     package var text: String {
         let sections = [
-            [self.summary.headline], self.answerLines, self.nodeLines, self.spaceLines, self.loadLines,
-            self.incidentLines,
+            [self.summary.headline], self.answerLines, self.nodeLines + self.holderLines, self.spaceLines,
+            self.loadLines, self.incidentLines,
         ]
         return sections.filter { !$0.isEmpty }.map { $0.joined(separator: "\n") }.joined(separator: "\n\n")
     }
@@ -17,7 +17,12 @@ extension Overview {
             let evidence = finding.evidence.map { ": \($0)" } ?? ""
             return finding.problem.prefix(1).uppercased() + finding.problem.dropFirst() + evidence + "."
         }
-        return [self.zoneTolerance].compactMap { $0 } + problems + self.summary.steps.map { "To do: \($0.text)" }
+        let steps = self.summary.steps.map { "To do: \($0.text)" }
+        return self.holderLines + [self.zoneTolerance].compactMap { $0 } + problems + steps
+    }
+
+    private var holderLines: [String] {
+        self.nodes.filter { $0.holds_address == true }.map { "Node \($0.id) holds the floating address." }
     }
 
     private var answerLines: [String] {

@@ -15,6 +15,8 @@ package struct Overview: Encodable, Sendable {
         var progress: NodeReport.Progress?
         var certificate_expires: String?
         var zone: String?
+        /// Missing without a floating address, or without a report.
+        var holds_address: Bool?
     }
 
     struct Space: Encodable, Equatable, Sendable {
@@ -146,6 +148,7 @@ extension Overview.Node {
         self.behind_entries = report.status.groups.map { $0.commit - min($0.commit, $0.applied) }.max()
         if !report.isInferred { self.resources = report.resources }
         self.progress = report.progress
+        self.holds_address = report.host?.holds_address
         self.certificate_expires = report.status.certificate?.expires
     }
 }

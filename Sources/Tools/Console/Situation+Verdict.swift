@@ -6,10 +6,11 @@ extension Situation {
     var verdict: Verdict {
         let findings: [[Finding]] = [
             self.lockouts.map(Self.finding), self.findingsOnHalts, self.findingsOnStates, self.findingsOnService,
-            self.findingsOnBans, self.findingsOnSkips, self.findingsOnData, self.findingsOnCatchUps,
+            self.findingsOnAddress, self.findingsOnBans, self.findingsOnSkips, self.findingsOnData,
+            self.findingsOnCatchUps,
             self.reports.flatMap(Self.findingsOnMachine), self.own.spaces.flatMap(self.findingsOnSpace),
             self.findingsOnCacheClocks, self.findingsOnClones, self.findingsOnBackups, self.findingsOnKey,
-            self.findingsOnLedger,
+            self.findingsOnClients, self.findingsOnLedger,
         ]
         return Verdict(
             unserved: self.unserved, findings: findings.flatMap { $0 },
@@ -122,13 +123,17 @@ extension Situation {
         let status = report.status
         let node = "node \(status.id)"
         var findings: [Finding] = []
-        func add(_ problem: String, _ title: String, _ detail: String) {
-            findings.append(Finding(problem, remedy: Answer(title: "\(title) \(node)", detail: detail)))
+        func add(_ problem: String, _ title: String, _ detail: String, of topic: Verdict.Topic = .disks) {
+            findings.append(Finding(problem, of: topic, remedy: Answer(title: "\(title) \(node)", detail: detail)))
         }
         if let advice = status.rolled_back {
-            add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).")
+            add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).", of: .other)
         }
-        if status.state == .sick {
+        if report.hasDeadDisk {
+            add(
+                "the disk of \(node) gives input/output errors", "Replace the disk of",
+                "Follow the runbook \"Replace a disk\" in docs/operating/cluster.md.")
+        } else if status.state == .sick {
             let adjectives: [DiskState?: String] = [.full: "full", .stuck: "stuck", .readOnly: "read-only"]
             add(
                 "the disk of \(node) is \(adjectives[status.disk] ?? "failing")", "Fix the disk of",
@@ -157,19 +162,21 @@ extension Situation {
         if status.full == true {
             add(
                 "\(node) has reached max-memory", "Free memory on",
-                "Its largest space refuses writes that add data. Delete data, or raise max-memory.")
+                "Its largest space refuses writes that add data. Delete data, or raise max-memory.", of: .other)
         }
         if let ahead = status.clock_ahead_ms {
             let offset = "\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
-            add("the clock of \(node) is \(offset) the others'", "Synchronize the clock of", "Use NTP.")
+            add("the clock of \(node) is \(offset) the others'", "Synchronize the clock of", "Use NTP.", of: .clocks)
         }
         if status.lacks_certificate == true {
-            add("\(node) has no usable certificate", "Replace the certificate of", "Its log says what is wrong.")
+            add(
+                "\(node) has no usable certificate", "Replace the certificate of", "Its log says what is wrong.",
+                of: .certificates)
         }
         if let certificate = status.certificate, certificate.is_due {
             add(
                 "the certificate chain of \(node) is valid only until \(certificate.expires)",
-                "Renew the certificate of", "Check the authorities' certificates in its file too.")
+                "Renew the certificate of", "Check the authorities' certificates in its file too.", of: .certificates)
         }
         return findings
     }
@@ -225,14 +232,18 @@ extension Situation {
                 command: "kintsugi files check SPACE")
             findings.append(Finding("no node has \(counted(self.lostChunks, "chunk")) of files", remedy: remedy))
         }
-        for report in self.reports where report.scrub.open ?? 0 > 0 {
-            findings.append(Finding("node \(report.status.id) has corrupt data that is not repaired yet"))
+        // All that is read from a dead disk looks corrupt.
+        for report in self.reports where report.scrub.open ?? 0 > 0 && !report.hasDeadDisk {
+            findings.append(
+                Finding("node \(report.status.id) has corrupt data that is not repaired yet", of: .corruption))
         }
         if self.quarantined > 0 {
             let remedy = Answer(
                 title: "Review the quarantine", detail: "Replay or drop its writes.",
                 command: "kintsugi quarantine list")
-            findings.append(Finding("the quarantine has \(counted(self.quarantined, "lost write"))", remedy: remedy))
+            findings.append(
+                Finding(
+                    "the quarantine has \(counted(self.quarantined, "lost write"))", of: .quarantine, remedy: remedy))
         }
         return findings
     }
@@ -251,7 +262,7 @@ extension Situation {
             detail:
                 "Keys that are given a date expire at the wrong time. A cache follows the nodes' clocks once they have agreed for a minute, or for 15 if they were set while the nodes were down. It goes back only to undo a jump, and otherwise runs 10% slower until it is right."
         )
-        return [Finding("the clock of \(listed(names)) is \(offset) the nodes' clocks", remedy: remedy)]
+        return [Finding("the clock of \(listed(names)) is \(offset) the nodes' clocks", of: .clocks, remedy: remedy)]
     }
 
     private func findingsOnSpace(_ space: SpaceInfo) -> [Finding] {
@@ -313,18 +324,18 @@ extension Situation {
         if backups.is_fenced == true {
             return [Finding("another site has taken over, so no client is served", remedy: remedy)]
         }
+        var problems: [(text: String, topic: Verdict.Topic)] = []
         if let archive = backups.archive, archive.is_failing {
-            return [
-                Finding(
-                    "the archive fails, and is \(duration(Double(archive.lag_seconds) * 1000)) behind", remedy: remedy)
-            ]
+            let lag = duration(Double(archive.lag_seconds) * 1000)
+            problems.append(("the archive fails, and is \(lag) behind", .archive))
         }
-        if backups.archive?.is_unverified == true {
-            return [Finding("the archive has failed its test", remedy: remedy)]
+        if backups.archive?.is_unverified == true { problems.append(("the archive has failed its test", .other)) }
+        if backups.is_failing { problems.append(("scheduled backups fail", .backups)) }
+        if let age = backups.overdue_age_seconds {
+            problems.append(("no scheduled backup has succeeded for \(duration(Double(age) * 1000))", .backupAge))
         }
-        if backups.is_failing { return [Finding("scheduled backups fail", remedy: remedy)] }
-        guard let age = backups.overdue_age_seconds else { return [] }
-        return [Finding("no scheduled backup has succeeded for \(duration(Double(age) * 1000))", remedy: remedy)]
+        // One command explains them all.
+        return problems.enumerated().map { Finding($1.text, of: $1.topic, remedy: $0 == 0 ? remedy : nil) }
     }
 
     private var findingsOnKey: [Finding] {
@@ -339,6 +350,8 @@ extension Situation {
 }
 
 extension NodeReport {
+    var hasDeadDisk: Bool { self.status.disk == .failed }
+
     /// As clients name them: a sharded cache is unserved if any of its shards is.
     var unservedSpaces: [String] {
         let parts = Set(self.status.unserved ?? [])

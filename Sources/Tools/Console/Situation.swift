@@ -82,6 +82,12 @@ struct Situation {
         guard self.fullSpaces.isEmpty else {
             return Answer(title: "Partly served", detail: "Writes that add data to \(listed(self.fullSpaces)) fail.")
         }
+        guard self.refusedSpaces.isEmpty else {
+            return Answer(title: "Partly served", detail: "Requests for \(listed(self.refusedSpaces)) wait or fail.")
+        }
+        if !self.findingsOnAddress.isEmpty {
+            return Answer(title: "Partly served", detail: "Connections to the floating address fail.")
+        }
         let delay = self.open.flatMap(\.delay_ms.values).max()
         return Answer(
             title: "Served", detail: delay.map { "They waited at most \(duration($0))." } ?? "Every space is available."
@@ -131,6 +137,9 @@ struct Situation {
     private var repair: Answer {
         if let lockout = self.lockouts.first {
             return Answer(title: "Not automatic", detail: "The other nodes refuse node \(lockout.node).")
+        }
+        if let report = self.reports.first(where: \.hasDeadDisk) {
+            return Answer(title: "Not automatic", detail: "Node \(report.status.id) needs a new disk.")
         }
         if let (node, catchUp) = self.catchUps.first {
             let (done, total) = (catchUp.bytes_sent, catchUp.bytes_sent &+ catchUp.bytes_left)

@@ -1,19 +1,27 @@
 package import Catalog
 
-/// The cluster's health. `status`, `top`, the console and the metrics all take it from here.
+/// The cluster's health. `status`, `top`, `doctor`, the console, the metrics and the alerts all take it from here.
 package struct Verdict: Equatable, Sendable {
     package typealias Level = ServiceLevel
+
+    /// What a finding is about. `doctor` files the findings by it, and alert rules select them.
+    package enum Topic: String, CaseIterable, Sendable {
+        case clients, address, disks, clocks, certificates, corruption, quarantine, backups, archive, other
+        case backupAge = "backup-age"
+    }
 
     /// One thing that is wrong.
     struct Finding: Equatable, Sendable {
         /// A clause, such as "node 2 is down".
         var problem: String
+        var topic: Topic
         var remedy: Summary.Answer?
         /// May quote another program's log, so the console does not show it.
         var evidence: String?
 
-        init(_ problem: String, remedy: Summary.Answer? = nil, evidence: String? = nil) {
+        init(_ problem: String, of topic: Topic = .other, remedy: Summary.Answer? = nil, evidence: String? = nil) {
             self.problem = problem
+            self.topic = topic
             self.remedy = remedy
             self.evidence = evidence
         }
@@ -33,6 +41,11 @@ package struct Verdict: Equatable, Sendable {
     var isComplete: Bool { self.unchecked.isEmpty && self.isLedgerChecked }
 
     package var level: Level { Level(unserved: self.unserved, problems: self.findings.count) }
+
+    /// As clauses, the gravest first.
+    package func problems(of topics: Topic...) -> [String] {
+        self.findings.filter { topics.contains($0.topic) }.map(\.problem)
+    }
 
     /// A clause that explains the level.
     package var reason: String {

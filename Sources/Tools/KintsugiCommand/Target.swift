@@ -29,7 +29,7 @@ struct Target: ParsableArguments {
         guard self.dir == nil, self.connect == nil, let installed = try InstalledNode.directory() else {
             return self.dir
         }
-        guard LocalCluster.isNodeDirectory(installed) else {
+        guard LocalCluster.isNodeDirectory(installed) || LocalCluster.hasDeadDisk(installed) else {
             throw CommandFailure(
                 code: 69,
                 message:
@@ -90,7 +90,7 @@ struct Target: ParsableArguments {
 extension ClusterView {
     init(dir: String?, connect: String?) throws {
         switch (dir, connect) {
-        case (let dir?, nil) where LocalCluster.isNodeDirectory(dir):
+        case (let dir?, nil) where LocalCluster.isNodeDirectory(dir) || LocalCluster.hasDeadDisk(dir):
             self.init(ofNodeIn: dir, listeningAt: try Self.address(ofNodeIn: dir))
         case (let dir?, nil):
             self.init(try withLocalCluster { try LocalCluster.load(dir) })
@@ -127,7 +127,15 @@ extension ClusterView {
     private static func address(ofNodeIn directory: String) throws(CommandFailure) -> HostPort {
         let kept = KeptSettings.read(directory)
         let fallback = kept[.node].flatMap { UInt16($0) }.map { ServeCommand.defaultRedisAddress(ofNode: Int($0)) }
-        guard let address = (kept[.redisListen] ?? fallback).flatMap(HostPort.init), address.port != 0 else {
+        let listener = kept[.redisListen] ?? LocalNode.settings(in: directory)[Setting.redisListen.rawValue]
+        guard let address = (listener ?? fallback).flatMap(HostPort.init), address.port != 0 else {
+            guard !LocalCluster.hasDeadDisk(directory) else {
+                throw CommandFailure(
+                    code: 69,
+                    message:
+                        "The disk of \(directory) gives input/output errors, and its node does not answer. Ask another node with --connect HOST:PORT, and follow \"Replace a disk\" in the manual."
+                )
+            }
             throw CommandFailure(
                 code: 69,
                 message:

@@ -45,10 +45,11 @@ package struct LocalNode: Codable, Sendable, Equatable {
     /// What a node last served with, in its data directory.
     package static func settingsPath(in directory: String) -> String { directory + "/serve.settings" }
 
-    /// Its lines, which are `key value`.
+    /// Its lines, which are `key value`. If the file cannot be read, a running node tells them.
     package static func settings(in directory: String) -> [String: String] {
         var found: [String: String] = [:]
-        for line in (LocalCluster.read(Self.settingsPath(in: directory)) ?? "").lines {
+        let text = LocalCluster.read(Self.settingsPath(in: directory)) ?? SettingsSocket.ask(nodeIn: directory)
+        for line in (text ?? "").lines {
             if let (key, value) = line.cut(at: " "), !value.isEmpty { found[key] = value }
         }
         return found
@@ -101,6 +102,15 @@ package struct LocalCluster: Codable, Sendable {
     package static func isNodeDirectory(_ directory: String) -> Bool {
         access(directory + "/cluster.json", F_OK) != 0
             && ["a", "b"].contains { access("\(directory)/node.identity.\($0)", F_OK) == 0 }
+    }
+
+    /// Whether the disk gives input/output errors, so that nothing tells what the directory holds.
+    package static func hasDeadDisk(_ directory: String) -> Bool {
+        let file = open(LocalNode.settingsPath(in: directory), O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return errno == EIO }
+        defer { close(file) }
+        var byte: UInt8 = 0
+        return Glibc.read(file, &byte, 1) < 0 && errno == EIO
     }
 
     static func refuseNodeDirectory(_ directory: String) throws(LocalClusterError) {

@@ -27,9 +27,10 @@ package struct Assessment {
     /// - Parameter fault: nil if no condition explains the facts.
     fileprivate init(
         _ fault: DiagnosedFault?, _ interruptions: [ServiceInterruption], _ failovers: [Failover],
-        _ attribution: Attribution, present: Set<NodeID>
+        _ vacancies: [Vacancy], _ attribution: Attribution, present: Set<NodeID>
     ) {
-        (self.conditions, self.interruptions) = (fault?.clues.map(\.condition) ?? [], interruptions)
+        self.conditions = (fault?.clues.map(\.condition) ?? []) + vacancies.flatMap(\.conditions)
+        self.interruptions = interruptions
         self.revision =
             (self.conditions.map(\.filing) + interruptions.map(\.filing) + failovers.map(\.filing)).map(\.revision)
             .max() ?? 0
@@ -38,8 +39,9 @@ package struct Assessment {
         let witness = Self.witness(of: outages, preferring: Set(failovers.map(\.to)))
         self.incident =
             fault?.incident(timedBy: witness.first?.observer, present: present)
-            ?? Self.unexplained(interruptions, failovers, isOver: awaited.isEmpty)
-        self.isComplete = awaited.isEmpty && (self.incident.map { $0.back != nil } ?? true)
+            ?? vacancies.first?.incident ?? Self.unexplained(interruptions, failovers, isOver: awaited.isEmpty)
+        let isVacant = vacancies.contains { !$0.isOver }
+        self.isComplete = awaited.isEmpty && !isVacant && (self.incident.map { $0.back != nil } ?? true)
         self.countOutages(outages, failovers)
         guard var incident = self.incident else { return }
 
@@ -51,8 +53,10 @@ package struct Assessment {
         if !isOut, !witness.isEmpty || incident.blackout != nil {
             incident.outage = saturating(incident.blackout ?? 0, Self.length(of: witness))
         }
+        for vacancy in vacancies { vacancy.add(to: &incident) }
+        if isOut || isVacant { incident.outage = nil }
         let isWaiting = awaited.contains { $0.longestWait >= Self.longWait }
-        if isOut || isWaiting { incident.back = nil }
+        if isOut || isVacant || isWaiting { incident.back = nil }
         // A lost disk stays open until its contents are back, although another node took over long before.
         if incident.repair != nil, incident.cause != .diskLost, !isWaiting { incident.state = .repaired }
         self.incident = incident
@@ -115,7 +119,8 @@ extension Ledger {
     /// - Parameter present: the nodes that can still report.
     package func assess(present: Set<NodeID>) -> [Assessment] {
         let restarts = self.facts.conditions.all.filter { $0.cause == .allDown }
-        let faults = Diagnosis(self.facts.conditions.all.filter { !$0.filing.isClosed }).faults.map {
+        let open = self.facts.conditions.all.filter { !$0.filing.isClosed }
+        let faults = Diagnosis(open.filter { $0.cause != .noHolder }).faults.map {
             DiagnosedFault($0, among: restarts)
         }
         let attribution = Attribution(faults)
@@ -154,10 +159,16 @@ extension Ledger {
                 cases.append(([], [failover]))
             }
         }
+        var vacancies: [Int: [Vacancy]] = [:]
+        for vacancy in Vacancy.all(among: open.filter { $0.cause == .noHolder }, present: present) {
+            let fault = faults.lastIndex(where: vacancy.follows)
+            if fault == nil { cases.append(([], [])) }
+            vacancies[fault ?? cases.count - 1, default: []].append(vacancy)
+        }
         return cases.enumerated().map { at, facts in
             Assessment(
-                at < faults.count ? faults[at] : nil, facts.interruptions, facts.failovers, attribution,
-                present: present)
+                at < faults.count ? faults[at] : nil, facts.interruptions, facts.failovers, vacancies[at] ?? [],
+                attribution, present: present)
         }
     }
 

@@ -84,6 +84,21 @@ extension CatalogMachine {
         }
     }
 
+    /// Whether a copy may yet return, and turn the bound of a loss into a count.
+    /// - Parameter space: what this node knows of it, if another program keeps its data.
+    package func awaitsCount(of failover: Failover, in space: SupervisedSpace?) -> Bool {
+        let (group, term) = (failover.key.group, failover.key.term)
+        guard case .atMost = failover.loss, self.spaces[group] != nil else { return false }
+        guard failover.isSupervised else {
+            // A former primary whose disk has ceased to be a copy will never tell.
+            guard let record = self.records[group] else { return false }
+            return record.silent.contains { $0.term >= term && record.copies.contains($0.member) }
+        }
+        guard let space, space.term >= term, space.isServing, space.recovering.isEmpty else { return true }
+        // The count may be on its way to the ledger.
+        return space.failovers.contains { $0.key == failover.key && !self.ledger.facts.failovers.has($0) }
+    }
+
     /// An event that is reported as a record, because it may fall into an upgrade: a crash, a restore, an accepted loss.
     func takeAsFacts(_ record: LegacyRecord) {
         for condition in record.conditions { self.ledger.take(condition) }

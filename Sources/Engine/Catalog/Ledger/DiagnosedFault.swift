@@ -81,7 +81,8 @@ struct DiagnosedFault {
             nodes: self.nodes, links: self.links, count: clock.count, observer: clock.observer, detected: clock.time,
             window: clock.window, rates: clock.rates)
         if !self.nodes.contains(clock.subject) { (incident.node, incident.run) = (self.nodes[0], clock.observerRun) }
-        for condition in conditions {
+        // P_r counts from each condition's own detection, and a node detects its absence only when it is back.
+        for condition in conditions.sorted(by: { $0.key < $1.key }) {
             incident.rates.fill(from: condition.rates)
             incident.bytesRepaired = saturating(incident.bytesRepaired, condition.bytesRepaired)
         }

@@ -129,6 +129,10 @@ extension Clue {
         guard self.subject == other.subject else { return self.isUnwitnessed && self.befell(other) }
         let (isSameRun, touches) = (self.condition.run == other.condition.run, self.span.touches(other.span))
         if self.witnesses(other) { return true }
+        // All that is read from a dead disk looks corrupt.
+        if self.cause == .diskError, other.cause == .rot {
+            return self.span.gap(to: TimeSpan(at: other.condition.time)) <= TimeSpan.skew
+        }
         switch self.cause {
         case .diskLost: return touches && (other.cause.kind == .node || other.cause == .rot || other.cause == .diskLost)
         case .diskFull, .diskReadOnly, .diskError, .diskStuck, .diskSlow:

@@ -17,6 +17,8 @@ extension Incident {
         case noAnswer = 6
         case slowLink = 7
         case chunkPort = 8
+        /// No running node has the floating address. The subject had it last, if any did. From version 10 on.
+        case noHolder = 9
         /// Bytes at rest are not what was written.
         case rot = 10
         /// A replica's state was not what the others' was at a checkpoint.
@@ -67,6 +69,7 @@ extension Incident.Cause {
         case .noAnswer: "no answer"
         case .slowLink: "slow link"
         case .chunkPort: "chunk port"
+        case .noHolder: "no address holder"
         case .diskLost: "disk lost"
         case .rolledBack: "rolled back"
         case .diskFull: "disk full"
@@ -86,7 +89,7 @@ extension Incident.Cause {
     package var kind: Incident.Kind {
         switch self {
         case .killed, .silent, .restarted, .stopped, .allDown, .crashed, .stalled, .absent, .unexplained: .node
-        case .noAnswer, .slowLink, .chunkPort, .isolated, .linkDown, .partition: .network
+        case .noAnswer, .slowLink, .chunkPort, .noHolder, .isolated, .linkDown, .partition: .network
         case .rot, .diverged, .diskLost, .rolledBack, .diskFull, .diskReadOnly, .diskError, .diskStuck, .clock,
             .diskSlow, .postgresFailed, .corruptPage, .archiveGap, .restored, .halted:
             .data
@@ -107,6 +110,7 @@ extension Incident.Cause {
         case .killed, .silent, .restarted, .stopped, .rot, .diverged, .diskLost, .diskFull, .diskReadOnly, .diskError:
             nil
         case .clock: .clockIncidents
+        case .noHolder: .clientService
         case .allDown, .noAnswer, .slowLink, .chunkPort, .rolledBack, .diskStuck, .postgresFailed, .corruptPage:
             .recovery
         case .archiveGap, .restored: .archives

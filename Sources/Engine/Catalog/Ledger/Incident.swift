@@ -1,6 +1,6 @@
 package import Replication
 
-/// One line of `kintsugi incidents`. It is a view of facts until it is closed, and then only its losses change.
+/// One line of `kintsugi incidents`. It is a view of facts until it is closed, which waits for the count of its loss.
 package struct Incident: Equatable, Sendable {
     package enum Kind: UInt8, Sendable {
         case node = 1

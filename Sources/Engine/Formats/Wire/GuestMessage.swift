@@ -29,6 +29,9 @@ public struct GuestMessage: Sendable, Equatable {
         /// index. Of the system group; kinds 60 and 61.
         case askContents(ticket: UInt64, catalog: LogIndex)
         case hasContents(ticket: UInt64)
+        /// Of the system group, from `Feature.clientService` on; kinds 62 and 63.
+        case offer(ServiceOffer)
+        case sighting(AddressSighting)
     }
 
     package var group: GroupID
@@ -71,6 +74,10 @@ extension GuestMessage.Body {
             put(11, UInt64(room.free), UInt64(room.total), UInt64(room.margin), flags)
         case .askContents(let ticket, let catalog): put(60, ticket, catalog)
         case .hasContents(let ticket): put(61, ticket)
+        case .offer(let offer):
+            put(62)
+            offer.encode(into: &out)
+        case .sighting(let sighting): put(63, sighting.holds ? 1 : 0, sighting.hearsHolder ? 1 : 0)
         }
     }
 
@@ -100,6 +107,8 @@ extension GuestMessage.Body {
             self = .disk(DiskLevel(room: room, isFailing: has(1), isSlow: has(2), hasFailed: has(4)))
         case 60: self = try .askContents(ticket: field(), catalog: field())
         case 61: self = try .hasContents(ticket: field())
+        case 62: self = try .offer(ServiceOffer(&reader))
+        case 63: self = try .sighting(AddressSighting(holds: field() != 0, hearsHolder: field() != 0))
         default: throw MalformedBytes("a guest's message of unknown kind")
         }
     }

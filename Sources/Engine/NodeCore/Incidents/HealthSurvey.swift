@@ -7,6 +7,8 @@ package final class HealthSurvey: CorePart {
     /// By then, a node that serves has looked at its disk.
     private static let selfCheck = Nanoseconds.seconds(2)
 
+    package let clients: ClientJudge
+    package let address: AddressWatch
     private let book: IncidentBook
     private let proof: DiskProof
     private let disks: DiskWatch
@@ -24,6 +26,8 @@ package final class HealthSurvey: CorePart {
     ) {
         (self.book, self.proof, self.disks, self.contents) = (book, proof, disks, contents)
         (self.service, self.eligibility, self.bulk, self.containment) = (service, eligibility, bulk, containment)
+        self.clients = ClientJudge(table, service: service)
+        self.address = AddressWatch(table)
         super.init(table)
     }
 
@@ -34,6 +38,7 @@ package final class HealthSurvey: CorePart {
             own: self.wall, majority: self.table.wallReached(by: self.system.replica.membership), now: self.now)
         var wrong = self.ownAbsence() + self.ownFaults + self.lostDisks
         for at in self.roster.peers.indices { wrong += self.symptoms(ofPeer: at) }
+        if let vacancy = self.address.survey(), self.servesSince != nil { wrong.append(vacancy) }
         if self.servesSince == nil, self.mayServe { (self.servesSince, self.book.hasServed) = (self.now, true) }
         for symptom in wrong { self.book.notice(symptom) }
         guard self.book.hasOpenIncidents else { return }
@@ -180,8 +185,8 @@ package final class HealthSurvey: CorePart {
             return !level.isFailing && !level.isSlow
         }
         let peers = counted.count { self.isServing($0) && ($0.disk == nil || isWell($0.member.node)) }
-        return Incident.Sample(
-            serving: UInt32(peers + (self.isWhole && isWell(self.me) ? 1 : 0)), all: UInt32(counted.count + 1))
+        let serves = self.isWhole && isWell(self.me) && !self.turn.isStopping
+        return Incident.Sample(serving: UInt32(peers + (serves ? 1 : 0)), all: UInt32(counted.count + 1))
     }
 
     private var isWhole: Bool {
@@ -191,6 +196,7 @@ package final class HealthSurvey: CorePart {
 
     /// Only the subject counts, so another node's fault keeps no condition open.
     private func isBack(from condition: NodeCondition) -> Bool {
+        if condition.cause == .noHolder { return true }
         guard condition.subject == self.me else {
             // One that was removed is missed by nobody.
             guard let at = self.roster.place(ofPeer: condition.subject) else { return true }

@@ -89,7 +89,7 @@ package final class IncidentReporter: CorePart {
             }
         }
         self.book.outbox.release(to: catalog.ledger.facts)
-        let complete = self.completeIncidents()
+        let complete = self.completeIncidents().filter(self.hasSettledLoss)
         var news = self.book.outbox.subtracting(catalog.ledger.facts)
         news.conditions.removeAll(where: self.legacy.reports)
         // A symptom that may yet be confirmed could belong to one of them.
@@ -125,6 +125,12 @@ package final class IncidentReporter: CorePart {
         let complete = ledger.assess(present: present).filter(\.isComplete)
         self.review = (ledger.revision, state, present, complete)
         return complete
+    }
+
+    /// A closed line says for good what was lost, so it waits for each count that can still come.
+    private func hasSettledLoss(_ assessment: Assessment) -> Bool {
+        let failovers = assessment.incident?.failovers ?? []
+        return !failovers.contains { self.catalog.awaitsCount(of: $0, in: self.book.supervised[$0.key.group]) }
     }
 
     // MARK: The file

@@ -16,6 +16,7 @@ package final class ServiceWatch: CorePart {
     private let book: IncidentBook
     private let outages: OutageWatch
     private(set) var meter: ServiceMeter
+    var hardships = Hardships()
 
     init(_ table: GroupTable, book: IncidentBook, outages: OutageWatch) {
         (self.book, self.outages) = (book, outages)
@@ -71,6 +72,9 @@ package final class ServiceWatch: CorePart {
     package func waited(in group: GroupID, since: Instant, allowance: Nanoseconds = 0) {
         let isAlert = since < self.book.alertUntil || self.roster.presence.isPaused(now: self.now)
         let threshold = allowance + (isAlert ? ServiceMeter.slightWait : ServiceInterruption.threshold)
+        if self.now - since >= allowance + ServiceInterruption.threshold {
+            self.hardships.note(.noService(group), since: since + allowance, now: self.now)
+        }
         self.meter.waited(
             in: group, since: since, threshold: threshold, for: self.suspects(of: group), now: self.book.reading)
     }
@@ -78,8 +82,16 @@ package final class ServiceWatch: CorePart {
     /// Requests have failed for lack of service, and not for a fault of their own or a quota.
     package func refused(in group: GroupID, count: UInt64 = 1) {
         guard group != .system, self.book.hasServed, !self.table.hasDropped(group) else { return }
+        self.hardships.note(.noService(group), now: self.now)
         self.meter.refused(in: group, count: count, for: self.suspects(of: group), now: self.book.reading)
     }
+
+    /// The clients' own load has met a limit. That is no interruption of service.
+    func limited(_ client: ClientID, in group: GroupID) {
+        if Self.isMeasured(client) { self.hardships.note(.limit(group), now: self.now) }
+    }
+
+    package func refusedConnection(over name: String) { self.hardships.note(.connections(name), now: self.now) }
 
     func failed(_ client: ClientID, in group: GroupID) {
         if Self.isMeasured(client), self.table.groups[group]?.isSupervised != true { self.refused(in: group) }
@@ -97,6 +109,7 @@ package final class ServiceWatch: CorePart {
     }
 
     func tick() {
+        self.hardships.forgetCalmed(now: self.now)
         for id in self.meter.groups {
             if let entrance = self.entrance(id) { self.look(at: entrance) } else { self.meter.end(id) }
         }

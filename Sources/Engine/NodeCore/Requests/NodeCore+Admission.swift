@@ -20,7 +20,7 @@ extension NodeCore {
             if !self.desk.admission.isEmpty, mayWait, self.desk.admission.first(in: lane) != nil { throw .busy }
         } catch {
             guard mayWait, error.isLackOfRoom, self.desk.admission.hasRoom(for: command.count) else {
-                if self.isLackOfService(error, in: group) { self.desk.service.failed(client, in: id) }
+                self.note(error, of: client, in: group)
                 throw error
             }
             let deadline = self.now + self.configuration.requestTimeout
@@ -63,21 +63,24 @@ extension NodeCore {
             self.effects.wantsTurn = true
         } catch {
             if error.isLackOfRoom, !isOverdue, !self.turn.isStopping { return false }
-            if let group = self.table.entrance(request.lane.group), isOverdue || self.isLackOfService(error, in: group)
-            {
-                self.desk.service.failed(request.client, in: group.id)
+            if let group = self.table.entrance(request.lane.group) {
+                self.note(error, of: request.client, in: group, isOverdue: isOverdue)
             }
             self.desk.reply(nothing, to: request.client, .refused(error))
         }
         return true
     }
 
-    /// Not so a limit that the operator has set, or a window that is full for a moment.
-    private func isLackOfService(_ refusal: Refusal, in group: Entrance) -> Bool {
+    /// A client's mistake counts for nothing, and neither does a window that is full for a moment.
+    private func note(_ refusal: Refusal, of client: ClientID, in group: Entrance, isOverdue: Bool = false) {
+        let service = self.desk.service
+        guard !isOverdue else { return service.failed(client, in: group.id) }
         switch refusal {
-        case .logFull, .tooFewCopies, .diverged: true
-        case .disksFull: group.diskQuota == nil || self.disks.lacksDisks(group)
-        case .malformed, .tooLarge, .outOfMemory, .busy, .unknownGroup: false
+        case .logFull, .tooFewCopies, .diverged: service.failed(client, in: group.id)
+        case .disksFull where group.diskQuota == nil || self.disks.lacksDisks(group):
+            service.failed(client, in: group.id)
+        case .disksFull, .outOfMemory: service.limited(client, in: group.id)
+        case .malformed, .tooLarge, .busy, .unknownGroup: break
         }
     }
 

@@ -115,7 +115,10 @@ package final class PostgresServer: Sendable {
             state.clients[state.lastID] = client
             return state.lastID
         }
-        guard let id else { return client.stream.drop() }
+        guard let id else {
+            self.options.monitor?.noteCrowding(of: .postgres)
+            return client.stream.drop()
+        }
         listener.watch(socket, as: UInt32(id))
         let isStarted = startThread(stackBytes: PostgresLanguage.stackBytes) {
             PostgresSession(self, client, id: id).run()

@@ -20,7 +20,7 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Probe"}}}
   /readyz:
     get:
-      summary: Whether the node would serve a client now
+      summary: Whether clients should use the node now
       security: []
       responses:
         "200":
@@ -320,6 +320,7 @@ components:
         progress: {$ref: "#/components/schemas/Progress"}
         certificate_expires: {type: string}
         zone: {type: string}
+        holds_address: {type: boolean, description: Its host has the floating address}
     Resources:
       type: object
       required: [memory_bytes, memory_limit_bytes]

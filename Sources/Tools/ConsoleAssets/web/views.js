@@ -177,6 +177,7 @@ function nodeCard(node) {
   const tone = isBroken ? "broken" : ["recovering", "starting", "joining"].includes(node.state) ? "mending" : "";
   return html`<li class="card"><h2>Node ${node.id} <span class="state ${tone}">${node.state}</span></h2>${facts([
     ["Address", node.address],
+    ["Floating address", node.holds_address ? "held here" : null],
     ...(node.zone ? [["Zone", node.zone]] : []),
     ["Leads", listed(node.leads) || "nothing"],
     ["Last heard", node.silence_ms == null ? null : `${duration(node.silence_ms)} ago`],

@@ -50,8 +50,7 @@ extension Checklist {
         let stranger = Access(tls: view.access.tls, local: view.access.local)
         let addresses = ClientAddresses(nodes: nodes, statuses: statuses)
         self.init(
-            flags: target.flags, now: time(nil), isHealthy: verdict?.level == .healthy,
-            health: verdict?.reason ?? "no node has sent its state", nodes: nodes, reports: reports, spaces: spaces,
+            flags: target.flags, now: time(nil), verdict: verdict, nodes: nodes, reports: reports, spaces: spaces,
             users: users, backups: backups,
             withoutPassword: view.answering.filter { ClusterView.ask($0.address, .status, as: stranger)?.text != nil }
                 .map(\.id),

@@ -1,5 +1,6 @@
 import AdminAPI
 import ByteText
+import Catalog
 import Client
 import Console
 import Journal
@@ -43,8 +44,8 @@ struct Checklist {
     var flags: String
     /// Seconds since 1970.
     var now: Int
-    var isHealthy: Bool
-    var health: String
+    /// It judges all that can go wrong while the cluster runs. Nil if no node has sent its state.
+    var verdict: Verdict?
     var nodes: [NodeInfo]
     /// Of the nodes that have sent one.
     var reports: [NodeReport]
@@ -89,6 +90,11 @@ struct Checklist {
             self.add(level, "\(nodes.count == 1 ? "node" : "nodes") \(names): \(text)", fix: command)
         }
 
+        /// The verdict's findings.
+        mutating func add(_ problems: [String]?, fix command: String) {
+            for problem in problems ?? [] { self.add(.problem, problem, fix: command) }
+        }
+
         /// Says what was found in order, if nothing was wrong.
         mutating func otherwise(_ text: String) {
             if self.findings.isEmpty { self.findings = [Finding(check: self.name, level: .ok, text: text)] }
@@ -117,15 +123,12 @@ struct Checklist {
         check.add(
             self.reports.count - idle.count < 2 ? .problem : .advice, on: idle, "cannot take over \(address)",
             fix: "if the host is in that subnet, run there: kintsugi setup --seed /etc/kintsugi/cluster.seed")
-        guard let holder = holders.first else {
-            return check.add(
-                .problem, "no node of this cluster holds \(address)",
-                fix: "see `journalctl --unit kintsugi-address`, and stop that service on the hosts of any old cluster")
-        }
-        check.add(
-            .problem, on: holders.count > 1 ? holders : [], "each holds \(address)",
-            fix: "let VRRP (IP protocol 112, multicast) pass between the hosts")
-        check.otherwise("node \(holder) holds \(address)")
+        let fix =
+            holders.isEmpty
+            ? "see `journalctl --unit kintsugi-address`, and stop that service on the hosts of any old cluster"
+            : "let VRRP (IP protocol 112, multicast) pass between the hosts"
+        check.add(self.verdict?.problems(of: .address), fix: fix)
+        if let holder = holders.first { check.otherwise("node \(holder) holds \(address)") }
     }
 
     private func checkCrashes(_ check: inout Check) {
@@ -137,12 +140,17 @@ struct Checklist {
     }
 
     private func checkHealth(_ check: inout Check) {
-        if !self.isHealthy { check.add(.problem, self.health, fix: self.command("status")) }
+        guard let verdict else { return check.add(.problem, "no node has sent its state", fix: self.command("status")) }
+        // The other checks show the findings of the other topics.
+        var problems = verdict.problems(of: .clients, .corruption, .quarantine, .other)
+        if verdict.level == .unavailable, !problems.contains(verdict.reason) { problems.insert(verdict.reason, at: 0) }
+        check.add(problems, fix: self.command("status"))
         let silent = self.nodes.map(\.id).filter { id in !self.reports.contains { $0.status.id == id } }
         check.add(
             .problem, on: silent, "no answer, so the checks below leave it out",
             fix: "on its machine: systemctl status kintsugi, or `kintsugi setup` if it is new")
-        check.otherwise(self.health)
+        check.otherwise(
+            verdict.level == .healthy ? verdict.reason : "every space is served, but see the problems below")
     }
 
     private func checkNodes(_ check: inout Check) {
@@ -189,26 +197,22 @@ struct Checklist {
     }
 
     private func checkClocks(_ check: inout Check) {
-        for status in self.reports.map(\.status) {
-            guard let ahead = status.clock_ahead_ms else { continue }
-            check.add(
-                .problem, on: [status.id], "\(ahead.magnitude) ms \(ahead > 0 ? "ahead of" : "behind") the others",
-                fix: "timedatectl set-ntp true")
-        }
+        check.add(self.verdict?.problems(of: .clocks), fix: "timedatectl set-ntp true")
         check.otherwise("no node's clock is far from the others'")
     }
 
     /// Below twice the margin, little is left before buckets and databases refuse to grow.
     private func checkDisks(_ check: inout Check) {
         let largest = self.command("space list") + ", and delete data or enlarge the disk"
+        check.add(self.verdict?.problems(of: .disks), fix: self.command("status") + ", which says what to do")
         for report in self.reports {
             guard let free = report.resources.disk_free_bytes, let margin = report.resources.disk_margin_bytes else {
                 check.add(.advice, on: [report.status.id], "its disk is not measured yet", fix: self.command("doctor"))
                 continue
             }
-            guard free / 2 < margin else { continue }
+            guard free >= margin, free / 2 < margin else { continue }
             check.add(
-                free < margin ? .problem : .advice, on: [report.status.id],
+                .advice, on: [report.status.id],
                 "\(size(free)) free, and the last \(size(margin)) are kept for the log", fix: largest)
         }
         let least = self.reports.compactMap(\.resources.disk_free_bytes).min() ?? 0
@@ -235,8 +239,7 @@ struct Checklist {
             .problem, on: self.nodes { $0.certificate?.is_required == false }, "plain text is still accepted",
             fix: Self.setting("tls: required"))
         check.add(
-            .problem, on: self.nodes { $0.lacks_certificate == true || $0.certificate?.is_due == true },
-            "the certificate is missing, has expired, or expires soon",
+            self.verdict?.problems(of: .certificates),
             fix: "replace the file that `kintsugi config show` has as tls-certificate")
         let remote = self.nodes.filter { HostPort($0.peer)?.isLoopback == false }.map(\.id)
         check.add(
@@ -316,15 +319,13 @@ struct Checklist {
                 .problem, "there is no schedule", fix: self.command("backup schedule TARGET --every 1h --key-file KEY"))
         }
         let status = self.command("backup status")
-        if let failure = self.backups.last_failure {
-            check.add(.problem, "the last one failed: \(failure.error ?? "for no known reason")", fix: status)
-        } else if let age = self.backups.overdueAge(at: self.now) {
-            check.add(.problem, "none has succeeded for \(age / 60) min", fix: status)
-        } else if self.backups.last_good?.target != schedule.target {
+        // Only an administrator may read the error, so the verdict lacks it.
+        let error = self.backups.last_failure?.error.map { ": \($0)" } ?? ""
+        let failures = self.verdict?.problems(of: .backups).map { $0 + error } ?? []
+        let problems = failures + (self.verdict?.problems(of: .backupAge, .archive) ?? [])
+        check.add(problems, fix: status)
+        if problems.isEmpty, self.backups.last_good?.target != schedule.target {
             check.add(.problem, "the first one has not finished yet", fix: status)
-        }
-        if self.backups.isArchiveFailing(at: UInt64(clamping: self.now) * 1000) {
-            check.add(.problem, "the continuous archive fails", fix: status)
         }
         if self.backups.hasWrittenToDirectory {
             func nodes(_ isShared: Bool?) -> [Int] {

@@ -84,12 +84,17 @@ enum KeptSettings {
         }
     }
 
-    /// At a node's first start, so that commands find it while it still waits for the others.
+    /// At each start, so that commands find the node while it still waits for the others, and after its disk has died.
     static func begin(with settings: Settings, in directory: String) {
         if Self.paths(in: directory).allSatisfy({ access($0, F_OK) != 0 }) { Self.write(settings, to: directory) }
+        SettingsSocket.offer(Self.text(of: Self.values(of: settings, in: directory), in: directory), for: directory)
     }
 
     private static func write(_ settings: Settings, to directory: String) {
+        self.write(Self.values(of: settings, in: directory), to: directory)
+    }
+
+    private static func values(of settings: Settings, in directory: String) -> [Setting: String] {
         let kept = LocalNode.settingsPath(in: directory)
         var values: [Setting: String] = [:]
         for setting in Setting.allCases {
@@ -99,10 +104,15 @@ enum KeptSettings {
                 values[setting] = found.value
             }
         }
-        self.write(values, to: directory)
+        return values
     }
 
     static func write(_ values: [Setting: String], to directory: String) {
+        let text = Self.text(of: values, in: directory)
+        for path in Self.paths(in: directory) { _ = LocalCluster.write(path, Array(text.utf8)) }
+    }
+
+    private static func text(of values: [Setting: String], in directory: String) -> String {
         // Off is how a node without an authority begins: a certificate that is given later counts again.
         let isOff = values[.tls] == "off"
         let lines = Setting.allCases.compactMap { setting -> String? in
@@ -112,7 +122,7 @@ enum KeptSettings {
             let isFile = Self.files.contains(setting) && value != "none"
             return "\(setting.rawValue) \(isFile ? Self.anchored(value) : value)\n"
         }
-        for path in Self.paths(in: directory) { _ = LocalCluster.write(path, Array(lines.joined().utf8)) }
+        return lines.joined()
     }
 
     /// From wherever the node is started next. Links stay as they are: where certificates are renewed, they lead to the newest

@@ -1,0 +1,66 @@
+import Catalog
+import Formats
+import Replication
+
+/// Finds the times in which no running node has the floating address.
+package final class AddressWatch: CorePart {
+    /// The hosts of a cluster that has just started, or regained its majority, have so long to choose a holder.
+    private static let patienceForFirstHolder = Nanoseconds.seconds(5)
+    /// The new holder's word can come a little after the old one's.
+    private static let patienceForNextHolder = Nanoseconds.milliseconds(150)
+    /// A host gives the address up after such a silence of its node, whatever `failover-after` is.
+    private static let longestSilence = Nanoseconds.milliseconds(500)
+
+    /// Whether this host has the address. Set by the shell, and nil if the node knows of none.
+    package var isHeld: Bool?
+    private var sightings = Bulletin<AddressSighting>()
+    /// With its last sign of life as the holder.
+    private var lastHolder: (node: NodeID, at: Instant)?
+    private var vacantSince: Instant?
+
+    func hear(_ sighting: AddressSighting, fromPeer at: Int) {
+        self.sightings.hear(sighting, from: self.roster.peers[at])
+    }
+
+    /// At each tick. Returns what is wrong.
+    func survey() -> Symptom? {
+        guard let isHeld else { return nil }
+        let holds = isHeld && !self.turn.isStopping
+        let holder = holds ? (node: self.configuration.me.node, at: self.now) : self.heardHolder
+        let own = AddressSighting(holds: holds, hearsHolder: holder != nil)
+        self.sightings.tell(own, as: { .sighting($0) }, to: self.roster)
+
+        // A node in a minority cannot tell, and earlier releases do not say what they hold.
+        guard self.table.canDecide(self.system), self.table.hasAgreed(on: .clientService) else {
+            (self.lastHolder, self.vacantSince) = (nil, nil)
+            return nil
+        }
+        if let holder { self.lastHolder = holder }
+        // Only this node's link to the holder may be broken.
+        let isHeldElsewhere = self.roster.peers.contains { self.sightings.value(of: $0)?.hearsHolder == true }
+        guard holder == nil, !isHeldElsewhere else {
+            self.vacantSince = nil
+            return nil
+        }
+        return self.vacancy()
+    }
+
+    private var heardHolder: (node: NodeID, at: Instant)? {
+        let peer = self.roster.peers.first {
+            self.sightings.value(of: $0)?.holds == true && self.now - $0.lastGood < Self.longestSilence
+        }
+        return peer.map { ($0.member.node, $0.lastGood) }
+    }
+
+    private func vacancy() -> Symptom? {
+        // After a pause of this process, its peers' news may still be on the way.
+        let since = max(self.vacantSince ?? self.now, self.roster.presence.awakeSince)
+        self.vacantSince = since
+        let patience = self.lastHolder == nil ? Self.patienceForFirstHolder : Self.patienceForNextHolder
+        guard self.now - since >= patience else { return nil }
+        // An older sign of life is from before a time in which others still heard the holder.
+        let sign = self.lastHolder.flatMap { since - $0.at < 2 * Self.longestSilence ? $0.at : nil }
+        let subject = self.lastHolder?.node ?? self.configuration.me.node
+        return Symptom(.noHolder, of: subject, run: 0, window: self.now - (sign ?? since))
+    }
+}

@@ -1,0 +1,33 @@
+package import Replication
+
+/// Something that keeps a node's clients from being served. Their own mistakes are none.
+package enum Hardship: Hashable, Comparable, Sendable {
+    /// Requests for the space fail for lack of service, or wait for a second or more.
+    case noService(GroupID)
+    /// Writes to the space exceed a quota, or its share of memory.
+    case limit(GroupID)
+    /// The port of this protocol has too many connections.
+    case connections(String)
+}
+
+/// Tells the hardships that go on from those of a moment.
+struct Hardships {
+    private static let patience = Nanoseconds.seconds(3)
+    /// Clients pause before they try again, so only a longer calm ends a hardship.
+    private static let calm = Nanoseconds.seconds(2)
+
+    private var spans: [Hardship: (first: Instant, last: Instant)] = [:]
+
+    var lasting: [Hardship] { self.spans.filter { $0.value.last - $0.value.first >= Self.patience }.keys.sorted() }
+
+    /// - Parameter since: when the request arrived, if it has been waiting.
+    mutating func note(_ hardship: Hardship, since: Instant? = nil, now: Instant) {
+        self.spans[hardship] = (self.spans[hardship]?.first ?? since ?? now, now)
+    }
+
+    mutating func end(_ hardship: Hardship) { self.spans[hardship] = nil }
+
+    mutating func forgetCalmed(now: Instant) {
+        if !self.spans.isEmpty { self.spans = self.spans.filter { now - $0.value.last <= Self.calm } }
+    }
+}
