@@ -81,6 +81,7 @@ help:
 	@echo
 	@echo "Parts of make long"
 	@echo "  newer-postgres  space upgrade and failover slots, with PostgreSQL 18 from conda-forge or in NEWER_POSTGRES=DIR"
+	@echo "  systemd         run the package under a real systemd, in a guest of user-mode-linux (needs root)"
 	@echo "  backups         all tests of backups, such as the loss of every disk under load"
 	@echo "  postgres        all tests of stock PostgreSQL; postgres-soak runs 100 kills and 100 mixed faults (needs root)"
 	@echo "  sweeps-1 to -3  the simulator's tests with all their seeds"
@@ -301,21 +302,25 @@ stage-simulation: stage-test-build
 
 SLOW_STAGES := slow-backups slow-postgres slow-mounts slow-scripts
 SWEEP_STAGES := sweeps-1 sweeps-2 sweeps-3
-LONG_STAGES := $(SLOW_STAGES) $(SWEEP_STAGES) newer-postgres seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
+LONG_STAGES := $(SLOW_STAGES) $(SWEEP_STAGES) systemd newer-postgres seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
 	eviction zones $(foreach soak,kills soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
 	@$(STAGES) $(LOGS) run $* $(SUBMAKE) $*
 
 FAST_PYTEST := KINTSUGI='$(abspath $(FAST_PROGRAM))' BASE_PORT=$(BASE_PORT) $(PYTEST) --durations 0
-.PHONY: $(SLOW_STAGES) newer-postgres
+.PHONY: $(SLOW_STAGES) systemd newer-postgres
 slow-backups: PATHS = Tests/Backups
 slow-postgres: PATHS = Tests/Postgres
 slow-mounts: PATHS = Tests/Mounts
-slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Mounts
+slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Mounts --ignore Tests/Deploy/test_systemd.py
 $(SLOW_STAGES): test-setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh frameworks
 	$(FAST_PYTEST) -m long $(PATHS)
+
+systemd: test-setup $(NEEDS_FAST) $(PYTHON)
+	@tools/setup.sh systemd
+	$(FAST_PYTEST) Tests/Deploy/test_systemd.py
 
 # Debian's PostgreSQL has no failover slots, and nothing to upgrade to. PostgreSQL's user has to reach the programs.
 NEWER := $(or $(NEWER_POSTGRES),$(abspath .build/postgres/bin))

@@ -190,9 +190,9 @@ let tools = folder(
                 "Accounts", "AdminAPI", "Archiving", "Backup", "BackupFormat", "Bench", "ByteText", "CKintsugi",
                 "Cache", "Catalog", "Client",
                 "Console", "Database", "Digests", "Drill", "Formats", "Journal", "Listening", "LocalCluster", "Mount",
-                "Node", "Platform", "PointInTime", "PostgresAccess", "PostgresServer", "PostgresSimulation",
+                "Node", "NodeCore", "Platform", "PointInTime", "PostgresAccess", "PostgresServer", "PostgresSimulation",
                 "RedisServer", "Replication", "S3Server",
-                "SQLText", "Simulation", "StockPostgres", "TLS", "Telemetry", "Terminal", logging,
+                "SQLText", "Simulation", "StockPostgres", "TLS", "Telemetry", "Terminal", "Tickles", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
         .executableTarget(name: "kintsugi", dependencies: ["KintsugiCommand"], swiftSettings: settings),
@@ -201,6 +201,8 @@ let tools = folder(
             "Mount",
             ["CFuse", "CKintsugi", "Client", "Digests", "Files", "Formats", "Locking", "Platform", "Replication"]),
         .target(name: "CFuse"),
+        // Tells clients that the floating address has moved.
+        layer("Tickles", ["Formats", "Node", "NodeCore", "Platform", "Replication", logging]),
         layer(
             "Backup",
             [
@@ -292,6 +294,7 @@ let testTargets: [Target] = [
     tests(of: "Simulation", ["Accounts", "NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
     tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
     tests(of: "AdminAPI"),
+    tests(of: "Tickles", ["Formats", "NodeCore", "Replication"]),
     tests(
         of: "Backup",
         ["AdminAPI", "Archiving", "BackupFormat", "Client", "Digests", "Replication", "Telemetry", logging]),

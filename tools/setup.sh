@@ -7,6 +7,7 @@
 #   clients      the client libraries of `make clients`
 #   apps         the frameworks of `make apps`
 #   frameworks   Django and Rails
+#   systemd      a guest that runs systemd and an NFS server
 #   package      the packaging tools
 set -euo pipefail
 missing=()
@@ -61,6 +62,8 @@ elif [ "${1:-}" = apps ]; then
   need python3-venv ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-{cache,queue,redis}
 elif [ "${1:-}" = frameworks ]; then
   need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
+elif [ "${1:-}" = systemd ]; then
+  need user-mode-linux systemd kmod nfs-kernel-server
 elif [ "${1:-}" = tutorial ]; then
   need_programs "${tutorial_programs[@]}"
 elif [ "${1:-}" != build ]; then
@@ -89,7 +92,7 @@ if ! { "${root[@]}" apt-get update && "${root[@]}" env DEBIAN_FRONTEND=nonintera
 fi
 rm -f "$log"
 # Debian starts servers of its own; the tests start theirs.
-for server in redis-server prometheus haproxy postgresql; do
+for server in redis-server prometheus haproxy postgresql nfs-kernel-server; do
   if printf '%s\n' "${missing[@]}" | grep -qx $server; then
     "${root[@]}" service $server stop >/dev/null 2>&1 || true
   fi

@@ -5,12 +5,15 @@ import ipaddress
 import json
 import os
 import re
+import select
 import socket
 import ssl
 import subprocess
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
+from pathlib import Path
 
 import boto3
 import botocore.exceptions
@@ -20,6 +23,7 @@ import redis
 from hosts import FOUNDERS, succeed
 
 from harness.nodes import TIMEOUT, eventually
+from harness.testing import BINARY
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")
 
@@ -27,6 +31,10 @@ DIR = "--dir /var/lib/kintsugi"
 NEWCOMER = "10.0.0.4"
 INSTALL = "dpkg --install --no-triggers kintsugi_*.deb"
 NODE = "$(cat /run/kintsugi.pid)"
+# The host's port of the switch.
+PORT = "nsenter --target 1 --net ip link set $(hostname)"
+NO_SOCKETS = "ss --kill --tcp state connected"
+CLONE_NEWNET = 0x40000000
 ROUNDS = int(os.environ.get("ROUNDS", "1"))
 
 
@@ -45,6 +53,9 @@ FAULTS = {
     "frozen": (f"kill -STOP {NODE}", f"kill -CONT {NODE}"),
     "in a minority": wall("th dport 7101", "th dport 7101"),
     "stopped": (f"kill {NODE}", "systemctl restart kintsugi"),
+    "unplugged": (f"{PORT} down", f"{PORT} up"),
+    "without power": (f"{PORT} down; kill -KILL {NODE}", f"{NO_SOCKETS}; {PORT} up; systemctl restart kintsugi"),
+    "told to let go": ("systemctl stop kintsugi-address", "systemctl start kintsugi-address"),
 }
 
 
@@ -102,6 +113,7 @@ class Site:
         holder = self.settle()
         begin, end = FAULTS[fault]
         began = float(succeed(self.ssh, holder, f"echo $EPOCHREALTIME; {begin}"))
+        self.began = began
         while self.answering(timeout=0.05) in (None, holder):
             assert time.time() - began < TIMEOUT, f"the address stays with a host that is {fault}"
             time.sleep(0.01)
@@ -112,6 +124,27 @@ class Site:
         )
         eventually("the old holder to let go", lambda: holder not in self.holders())
         succeed(self.ssh, holder, end)
+
+    def suffer_with_waiting(self, fault, clients, meanwhile=lambda: None):
+        """Each of the clients, which send nothing, must lose its connection before the old holder is back."""
+
+        def time_of_reset(client):
+            waiting = select.poll()
+            waiting.register(client, select.POLLRDHUP)
+            return waiting.poll(TIMEOUT * 1000 // 4) and time.time()
+
+        def check():
+            meanwhile()
+            times = [reset.result() for reset in resets]
+            assert all(times), f"a client still waits for a host that is {fault}"
+            assert min(times) > self.began
+            print(f"{fault}: waiting clients are reset after {max(times) - self.began:.2f} s")
+
+        # The holder reports new connections ten times a second.
+        time.sleep(1)
+        with ThreadPoolExecutor(len(clients)) as pool:
+            resets = [pool.submit(time_of_reset, client) for client in clients]
+            self.suffer(fault, check)
 
 
 class Application:
@@ -149,6 +182,16 @@ class Application:
             self.files.put_object(Bucket="photos", Key=str(self.count), Body=b"x")
             return self.files.list_objects_v2(Bucket="photos")["KeyCount"]
 
+    def suffer(self, site, fault):
+        """With a subscriber and a listener that only wait."""
+        site.settle()
+        subscriber = self.cache.pubsub()
+        with closing(subscriber), closing(psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)) as listener:
+            subscriber.subscribe("news")
+            assert subscriber.get_message(timeout=TIMEOUT)
+            listener.execute("listen news")
+            site.suffer_with_waiting(fault, [subscriber.connection._sock, listener], self.write)
+
     def write(self):
         """Over each protocol, and finds all earlier writes."""
         self.count += 1
@@ -169,11 +212,55 @@ def test_plain_clients_resume(ssh, tmp_path, monkeypatch, address, faults):
     site = Site(ssh, address, FOUNDERS)
     application = Application(site, tmp_path, monkeypatch)
     for fault in faults * ROUNDS:
-        site.suffer(fault, application.write)
+        application.suffer(site, fault)
     holder = site.hosts.index(site.settle()) + 1
     eventually("the holder's name", lambda: f"Node {holder} holds the floating address." in site.ask("status"))
     eventually("the time without a holder", lambda: "no host held the floating" in site.ask("incidents --json"))
     application.write()
+
+
+@pytest.mark.long
+def test_a_waiting_client_in_a_container_is_reset(ssh):
+    """Its host translates addresses, and so tracks the connection's sequence numbers."""
+    site = Site(ssh, "10.0.0.100", FOUNDERS)
+    host = """
+        ip link add container up type veth peer name eth0
+        ip address add 172.17.0.1/24 dev container
+        echo 1 > /proc/sys/net/ipv4/ip_forward
+        nft 'table ip nat { chain out { type nat hook postrouting priority 100; ip saddr 172.17.0.2 masquerade; }; }'
+    """
+    container = "ip address add 172.17.0.2/24 dev eth0; ip link set eth0 up; ip route add default via 172.17.0.1"
+
+    def connect_from_container():
+        thread = threading.get_native_id()
+        subprocess.run(["sh", "-ec", host], check=True)
+        with open("/proc/thread-self/ns/net") as network:
+            assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+            move = f"nsenter --net=/proc/{os.getpid()}/fd/{network.fileno()} ip link set eth0 netns {thread}"
+            subprocess.run(["sh", "-ec", f"{move}; {container}"], check=True)
+        return [site.connect(TIMEOUT) for _ in range(12)]
+
+    # Only that thread enters the container. Several connections have sequence numbers of all kinds.
+    with ThreadPoolExecutor() as pool:
+        clients = pool.submit(connect_from_container).result()
+    password = succeed(ssh, FOUNDERS[0], "cat /etc/kintsugi/password").strip()
+    for client in clients:
+        client.sendall(f"AUTH {password}\r\n".encode())
+        assert client.recv(5) == b"+OK\r\n"
+    site.suffer_with_waiting("without power", clients)
+
+
+def test_tickles_are_sent_only_by_the_holder_and_not_as_root():
+    command = [BINARY, "tickle", "10.0.0.100"]
+    refused = subprocess.run(command, input="", capture_output=True, text=True, check=False)
+    assert refused.returncode == 1 and "10.0.0.100" in refused.stderr
+
+    subprocess.run(["ip", "address", "add", "10.0.0.100", "dev", "switch"], check=True)
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as sender:
+        status = Path(f"/proc/{sender.pid}/status")
+        eventually("no privilege", lambda: re.search(r"Uid:(\s65534){4}.*CapPrm:\s0+\n", status.read_text(), re.DOTALL))
+        _, warning = sender.communicate("10.0.0.100 7001 10.0.0.4 1\n10.0.0.9 7001 10.0.0.4 1\n\n")
+    assert sender.returncode == 0 and "2 lines" in warning
 
 
 @pytest.mark.long

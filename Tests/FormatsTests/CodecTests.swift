@@ -209,6 +209,14 @@ import Testing
                 isLost: random.chance(1, in: 2))
         case 30:
             return .forwarded(group: group, run: random.next(), asked: random.next(), through: random.next())
+        case 40:
+            let length: UInt64 = random.chance(1, in: 2) ? 4 : 16
+            let connections = (0..<random.below(5)).map { _ in
+                ClientConnection(
+                    host: self.bytes(&random, length), port: UInt16(random.below(65_536)), serverPort: 7001)
+            }
+            let clients = ClientList(address: self.bytes(&random, length), connections: connections)
+            return .clients(ClientReport(holder: NodeID(3), replacesOthers: random.chance(1, in: 2), clients: clients))
         case 31: return .reportWanted(ticket: random.next())
         case 32: return .report(ticket: random.next(), json: self.bytes(&random, random.below(100)))
         default: return .runs(self.runs(&random))
@@ -225,7 +233,7 @@ import Testing
         return try result.get()
     }
 
-    @Test(arguments: 0..<34) func messagesRoundTrip(kind: Int) throws {
+    @Test(arguments: Array(0..<34) + [40]) func messagesRoundTrip(kind: Int) throws {
         for seed in 0..<20 as Range<UInt64> {
             var random = Random(seed: seed)
             let message = self.message(kind, &random)
@@ -239,7 +247,7 @@ import Testing
     }
 
     /// With their checksum made right again, so that what lies behind it is reached.
-    @Test(arguments: 0..<30) func mutatedMessagesAreRefusedOrRead(kind: Int) {
+    @Test(arguments: Array(0..<30) + [40]) func mutatedMessagesAreRefusedOrRead(kind: Int) {
         var refused = 0
         var read = 0
         for seed in 0..<150 as Range<UInt64> {

@@ -9,7 +9,7 @@ unit=/lib/systemd/system/$name.service log=/var/log/$name.log pid_file=/run/$nam
 of_unit() { sed -n "s/^$1=//p" $unit; }
 is_active() { [ -s $pid_file ] && kill -0 "$(< $pid_file)" 2> /dev/null; }
 
-# With the unit's command and user, and with only its paths writable. The rest of its sandbox needs systemd.
+# With the unit's command and user, and with the system's folders read-only but for its paths. The rest of its sandbox needs systemd.
 start() {
   if is_active || [ ! -e "$(of_unit ConditionPathExists)" ]; then return; fi
   for folder in $(of_unit RuntimeDirectory); do
@@ -19,11 +19,14 @@ start() {
   # shellcheck disable=SC2016
   env --default-signal setsid unshare --mount bash -ec '
     for place in $1; do [ ! -e "${place#-}" ] || mount --rbind "${place#-}" "${place#-}"; done
-    mount -o remount,bind,ro /
+    for place in /usr /etc; do
+      mount --rbind $place $place
+      mount -o remount,bind,ro $place
+    done
     cd /
     umask 077
     exec setpriv --reuid "$2" --regid "$2" --init-groups --no-new-privs env -i "PATH=$4" $3
-  ' service "/var/lib/$(of_unit StateDirectory) $(of_unit ReadWritePaths)" "$(of_unit User)" "$(of_unit ExecStart)" $path \
+  ' service "$(of_unit ReadWritePaths)" "$(of_unit User)" "$(of_unit ExecStart)" $path \
     < /dev/null >> $log 2>&1 &
   echo $! > $pid_file
 }

@@ -15,12 +15,14 @@ extension Runtime: PeerTransportDelegate {
         self.announcedPorts[hello.member.node] = hello.ports
         self.releases[hello.member.node] = hello.releaseName
         self.core.peerConnected(hello.member, history: hello.history, version: hello.highestVersion)
+        self.beginClientReports(to: hello)
         self.scheduleTurn()
     }
 
     func peerDisconnected(_ node: NodeID) {
         self.begin()
         self.core.peerDisconnected(node)
+        self.endClientReports(to: node)
         self.scheduleTurn()
     }
 
@@ -35,6 +37,7 @@ extension Runtime: PeerTransportDelegate {
         switch message {
         case .reportWanted(let ticket): self.sendReport(for: ticket, to: member.node)
         case .report(let ticket, let json): self.reportRelay.receive(json, for: ticket, from: member.node)
+        case .clients(let report): self.receive(report, from: member.node)
         default: self.core.receive(message, from: member)
         }
     }

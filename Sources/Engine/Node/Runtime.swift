@@ -330,6 +330,7 @@ final class Runtime {
         }
         self.logIncidents()
         self.considerAddress()
+        self.sendClientReports()
         self.followAccounts()
         self.followAuthority()
         self.followArchive()

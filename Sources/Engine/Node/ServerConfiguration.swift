@@ -46,6 +46,8 @@ package struct ServerConfiguration: Sendable {
     /// What clients call the whole cluster. Join files hand both on, as `ClusterSeed` has them.
     package var floatingAddress: String?
     package var tlsNames: String?
+    /// Nil without a floating address.
+    package var addressClients: SharedClientRegister?
     package var peerEncryption = PeerEncryption.auto
     /// Where others may be, beside where they were: each HOST:PORT.
     package var peersElsewhere: [UInt32: String] = [:]

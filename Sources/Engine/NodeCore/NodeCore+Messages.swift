@@ -75,7 +75,7 @@ extension NodeCore {
         case .question(let number):
             self.bulk.noteQuestion(number, from: member.node)
             self.effects.messages.append((member.node, .answer(number, self.peerWatch.beat(to: member.node))))
-        case .answer, .reportWanted, .report:
+        case .answer, .reportWanted, .report, .clients:
             break
         }
     }

@@ -18,6 +18,13 @@ package struct Owner: Sendable {
         self.name = account.map { String(cString: $0.pw_name) }
     }
 
+    /// A user and a group of this number, which need no account.
+    package init(withoutGroups number: UInt32) {
+        self.user = number
+        self.group = number
+        self.name = nil
+    }
+
     /// Only for this thread's use of files.
     package func onThisThread<Value>(_ body: () throws -> Value) rethrows -> Value {
         let (group, user) = (kintsugi_setfsgid(self.group), kintsugi_setfsuid(self.user))

@@ -91,6 +91,8 @@ package enum Feature: Sendable {
     case installs
     /// The locks of a mount's lease can outlast it, and a mount's root keeps its owner and mode.
     case lingeringLocks
+    /// Nodes tell each other which clients are connected to the floating address.
+    case clientReports
 
     /// The protocol version that introduced it.
     @inlinable
@@ -113,7 +115,7 @@ package enum Feature: Sendable {
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
-            .clientService, .lingeringLocks:
+            .clientService, .clientReports, .lingeringLocks:
             10
         }
     }

@@ -21,7 +21,7 @@ public struct KintsugiCommand: ParsableCommand {
             75 not ready in time; 78 bad configuration.
             """,
         version: "\(BuildIdentity.release) (\(BuildIdentity.commit))",
-        subcommands: Self.daily.map(\.command) + Self.groups.flatMap(\.commands))
+        subcommands: Self.daily.map(\.command) + Self.groups.flatMap(\.commands) + [TickleCommand.self])
 
     private static let daily: [(command: any ParsableCommand.Type, summary: String)] = [
         (StatusCommand.self, "Show the cluster's health, nodes and leaders"),

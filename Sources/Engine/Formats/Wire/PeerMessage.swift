@@ -37,6 +37,8 @@ public enum PeerMessage: Sendable, Equatable {
     case guest(GuestMessage)
     /// A file of the quarantine on its way to another node.
     case quarantine(TailTransfer)
+    /// Who is connected to the floating address. The core has no part in it.
+    case clients(ClientReport)
     /// Exchanged when a disk turns out to be an older copy of itself.
     case logReport(LogReport)
     /// What the sender's state at a checkpoint is, for everyone to compare with theirs.

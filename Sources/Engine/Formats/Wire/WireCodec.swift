@@ -48,6 +48,7 @@ public enum WireCodec {
         case logReport = 56
         case reportWanted = 57
         case report = 58
+        case clients = 62
     }
 
     // MARK: Encoding
@@ -144,6 +145,9 @@ public enum WireCodec {
         case .quarantine(let transfer):
             out.append(Kind.quarantine.rawValue)
             transfer.encode(into: &out)
+        case .clients(let report):
+            out.append(Kind.clients.rawValue)
+            report.encode(into: &out)
         case .logReport(let report):
             out.append(Kind.logReport.rawValue)
             report.encode(into: &out)
@@ -326,7 +330,7 @@ public enum WireCodec {
     ) throws(MalformedBytes) -> PeerMessage {
         let isOfNoGroup =
             kind == .quarantine || kind == .logReport || kind == .copiesReply || kind == .runs || kind == .question
-            || kind == .answer
+            || kind == .answer || kind == .clients
             || kind == .suspicion || kind == .nodes || kind == .reportWanted || kind == .report
         let group = isOfNoGroup ? .system : GroupID(rawValue: try reader.read(UInt64.self))
         switch kind {
@@ -419,6 +423,7 @@ public enum WireCodec {
             return .suspicion(of: node, run: run, isLost: try reader.read(UInt8.self) != 0)
         case .guest: return .guest(GuestMessage(group, try GuestMessage.Body(&reader)))
         case .quarantine: return .quarantine(try TailTransfer(&reader))
+        case .clients: return .clients(try ClientReport(&reader))
         case .logReport: return .logReport(try LogReport(&reader))
         case .contradiction:
             return .contradiction(group: group, term: try reader.read(UInt64.self))
@@ -557,7 +562,7 @@ public enum WireCodec {
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
             .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted,
-            .report:
+            .report, .clients:
             throw MalformedBytes("not a replica's message")
         }
     }

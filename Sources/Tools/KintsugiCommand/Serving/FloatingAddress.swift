@@ -1,5 +1,6 @@
 import Glibc
 import Node
+import Tickles
 
 /// The one address of a cluster, which keepalived gives to a host whose node serves.
 struct FloatingAddress: Equatable {
@@ -8,22 +9,17 @@ struct FloatingAddress: Equatable {
     /// The ports that `connect` gives with it.
     static let listeners: [Setting] = [.redisListen, .postgresListen, .s3Listen]
 
-    /// 4 or 16, in network order.
-    private let bytes: [UInt8]
+    private let address: HostAddress
 
     /// Nil unless other machines could reach a host by it: not for loopback, link-local or multicast.
     init?(_ text: String) {
-        var bytes = [UInt8](repeating: 0, count: 16)
-        if inet_pton(AF_INET, text, &bytes) == 1 {
-            guard (1..<224).contains(bytes[0]), bytes[0] != 127, !bytes.starts(with: [169, 254]) else { return nil }
-            bytes.removeLast(12)
-        } else {
-            guard inet_pton(AF_INET6, text, &bytes) == 1, (1..<0xfe).contains(bytes[0]) else { return nil }
-        }
-        self.bytes = bytes
+        guard let address = HostAddress(text) else { return nil }
+        self.address = address
     }
 
-    var isIPv6: Bool { self.bytes.count == 16 }
+    private var bytes: [UInt8] { self.address.bytes }
+    var isIPv6: Bool { self.address.isIPv6 }
+    var text: String { self.address.text }
 
     /// Why a node whose `listeners` are on these hosts must not hold it. It may keep some of them to loopback.
     func objection(toListeningOn hosts: [String]) -> String? {
@@ -44,29 +40,14 @@ struct FloatingAddress: Equatable {
         guard getifaddrs(&list) == 0, let first = list else { return nil }
         defer { freeifaddrs(first) }
         let found = sequence(first: first.pointee) { $0.ifa_next?.pointee }.first { interface in
-            guard let own = self.bytes(of: interface.ifa_addr), let mask = self.bytes(of: interface.ifa_netmask)
+            guard let own = self.address.bytes(of: interface.ifa_addr),
+                let mask = self.address.bytes(of: interface.ifa_netmask)
             else { return false }
             let (subnet, broadcast) = (zip(own, mask).map(&), zip(own, mask.map(~)).map(|))
             return zip(self.bytes, mask).map(&) == subnet && ![own, subnet, broadcast].contains(self.bytes)
         }
         // An alias such as eth0:1 is no interface.
         return found.map { String(String(cString: $0.ifa_name).prefix { $0 != ":" }) }
-    }
-
-    /// Nil for the other family.
-    private func bytes(of address: UnsafeMutablePointer<sockaddr>?) -> [UInt8]? {
-        guard let address, address.pointee.sa_family == (self.isIPv6 ? AF_INET6 : AF_INET) else { return nil }
-        let raw = UnsafeRawPointer(address)
-        return self.isIPv6
-            ? withUnsafeBytes(of: raw.load(as: sockaddr_in6.self).sin6_addr) { Array($0) }
-            : withUnsafeBytes(of: raw.load(as: sockaddr_in.self).sin_addr) { Array($0) }
-    }
-
-    var text: String {
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(INET6_ADDRSTRLEN)) {
-            String(
-                cString: inet_ntop(self.isIPv6 ? AF_INET6 : AF_INET, self.bytes, $0.baseAddress, socklen_t($0.count)))
-        }
     }
 
     /// It names no other host, so it holds as nodes come and go. Priorities differ so that hosts claim it in turn.

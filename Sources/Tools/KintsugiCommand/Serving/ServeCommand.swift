@@ -254,6 +254,7 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.addConsole(
             at: listener(.consoleListen, ConsoleOptions.portOffset), isRequired: settings.text(.consoleListen) != nil)
         configuration.addBackupScheduler(redis: redis, archive: archive, postgresPrograms: postgresPrograms)
+        configuration.addClientWatch()
         configuration.peersElsewhere = settings.text(.peerFind).flatMap(Setting.nodes) ?? [:]
         return configuration
     }

@@ -1,0 +1,121 @@
+"""The package under a real systemd: the node's unit, the floating address, and a backup share whose server is down."""
+
+import os
+import re
+import shutil
+
+import pytest
+from guest import boot
+
+from harness.nodes import eventually
+
+pytestmark = [pytest.mark.long, pytest.mark.skipif(os.geteuid() != 0, reason="the guest's files must be root's")]
+
+ADDRESS = "10.0.0.100"
+SHARE = "/var/backups/kintsugi"
+HOLDS = f"ip address show dev eth0 to {ADDRESS} | grep inet"
+SERVES = "kintsugi status | grep -w default"
+NETWORK = """
+    ip netns add client
+    ip link add eth0 up type veth peer name eth0 netns client
+    ip address add 10.0.0.1/24 dev eth0
+    ip -n client address add 10.0.0.9/24 dev eth0
+    ip -n client link set eth0 up
+"""
+EXPORT = """
+    mkdir /export
+    mount -t tmpfs export /export
+    install -d -o kintsugi /export/kintsugi
+    echo '/export 127.0.0.1(rw,fsid=0,no_root_squash,no_subtree_check)' > /etc/exports
+    printf '[nfsd]\\ngrace-time=10\\nlease-time=10\\n' > /etc/nfs.conf
+"""
+
+
+@pytest.fixture(scope="module")
+def guest(release, tmp_path_factory):
+    mailbox = tmp_path_factory.mktemp("guest")
+    shutil.copy(*release.glob("*.deb"), mailbox)
+    with boot(mailbox) as guest:
+        guest.succeed(f"dpkg --install --no-triggers kintsugi_*.deb\n{NETWORK}{EXPORT}")
+        guest.succeed(f"kintsugi init --address {ADDRESS} --peers 10.0.0.1 --out seed; kintsugi setup --seed seed")
+        guest.wait_for(SERVES)
+        yield guest
+
+
+def of_unit(guest, name):
+    return guest.succeed(f"systemctl show --value --property {name} kintsugi")
+
+
+def test_the_node_is_confined_and_is_restarted_after_a_crash(guest):
+    guest.wait_for("systemctl is-active kintsugi")
+    node = of_unit(guest, "MainPID")
+    status = dict(line.split(":", 1) for line in guest.succeed(f"cat /proc/{node}/status").splitlines())
+    assert status["Uid"].split() == [guest.succeed("id -u kintsugi")] * 4
+    assert [int(status[name], 16) for name in ["CapEff", "CapBnd", "NoNewPrivs", "Seccomp"]] == [0, 0, 1, 2]
+    for path in ["/usr/bin/kintsugi", "/etc/kintsugi/node.yaml"]:
+        assert "Read-only" in guest.run(f"nsenter --target {node} --mount touch {path}").stderr
+    guest.succeed("test -s /etc/kintsugi/served-*; kintsugi space create before-the-crash")
+
+    guest.succeed(f"kill -KILL {node}")
+    guest.wait_for("kintsugi space list | grep before-the-crash")
+    assert of_unit(guest, "NRestarts") == "1"
+    guest.succeed("systemctl stop kintsugi")
+    assert of_unit(guest, "Result") == "success"
+    guest.succeed("systemctl start kintsugi")
+
+
+def test_the_address_follows_the_node(guest):
+    guest.wait_for(HOLDS)
+    guest.succeed("systemctl stop kintsugi")
+    guest.wait_for(f"! {HOLDS}")
+    guest.succeed("systemctl start kintsugi")
+    guest.wait_for(HOLDS)
+
+
+def test_a_waiting_client_is_tickled(guest):
+    """This kernel cannot kill a socket, so the connection outlives the move, and counts the segments that arrive."""
+
+    def segments():
+        listed = guest.succeed(f"ip netns exec client ss --tcp --info dst {ADDRESS}")
+        return int(re.search(r"\bsegs_in:(\d+)", listed)[1])
+
+    guest.wait_for(HOLDS)
+    subscribe = f"REDISCLI_AUTH=$(cat /etc/kintsugi/password) redis-cli -h {ADDRESS} -p 7001 subscribe news"
+    guest.succeed(f"ip netns exec client sh -c '{subscribe}' > heard 2>&1 &")
+    guest.wait_for("grep news heard && sleep 1")
+    guest.succeed(f"systemctl stop kintsugi-address; ! {HOLDS}")
+    before = segments()
+    guest.succeed("systemctl start kintsugi-address")
+    eventually("two rounds", lambda: segments() >= before + 8)
+
+
+@pytest.mark.parametrize(
+    ("share", "mount_point", "options"),
+    [
+        pytest.param("/kintsugi", SHARE, "defaults", id="mounted"),
+        pytest.param("/", "/var/backups", "defaults", id="above"),
+        pytest.param("/kintsugi", SHARE, "x-systemd.automount", id="on-demand"),
+    ],
+)
+def test_the_node_starts_while_the_backups_share_is_down(guest, request, share, mount_point, options):
+    unit = guest.succeed(f"systemd-escape --path {mount_point}")
+    is_on_demand = "automount" in options
+    # Without a cache of attributes, the share hangs at once, and not only after a minute.
+    guest.succeed(f"""
+        echo '127.0.0.1:{share} {mount_point} nfs4 actimeo=0,timeo=20,{options}' > /etc/fstab
+        systemctl daemon-reload
+        systemctl start nfs-server {unit}.{"automount" if is_on_demand else "mount"}
+        [ -e key ] || (umask 077; openssl rand -hex 32 > key)
+        kintsugi backup schedule {SHARE} --every 1h --key-file key
+    """)
+    guest.wait_for(f"kintsugi backup verify {SHARE} --key-file key")
+    try:
+        guest.succeed(f"{f'umount {mount_point}' if is_on_demand else ''}\nsystemctl stop nfs-server")
+        assert guest.run(f"timeout --signal KILL 2 ls {SHARE}").returncode == 128 + 9
+        guest.succeed("timeout 90 systemctl restart kintsugi")
+        guest.wait_for(HOLDS)
+        guest.succeed(f"kintsugi space create {request.node.callspec.id}")
+    finally:
+        guest.succeed("systemctl start nfs-server")
+        guest.wait_for(f"ls {SHARE} && kintsugi backup unschedule")
+        guest.succeed(f"umount --lazy {mount_point}; systemctl stop {unit}.automount || true; rm -rf /export/*/*")
