@@ -104,7 +104,11 @@ def test_the_three_runbooks(ssh, shop):
     stop(ssh, SECOND, THIRD)
     eventually("the outage", lambda: ssh(FIRST, "kintsugi status").stdout.startswith("Unavailable"))
     assert ssh(FIRST, "kintsugi recover").returncode == 64
-    follow(ssh, section("backup", "A majority is lost"))
+    recovery, rejoining = section("backup", "A majority is lost").split("\n[Add hosts]")
+    follow(ssh, recovery)
+    ssh(SECOND, "systemctl start --no-block kintsugi")
+    eventually("the fence", lambda: ssh(SECOND, "ls /var/lib/kintsugi/fenced-by-*").returncode == 0)
+    follow(ssh, rejoining)
     await_nodes(ssh, FIRST, 2)
     shop.host = SECOND
     assert shop.read() == [3, 3, 3]

@@ -198,6 +198,7 @@ import Testing
         case .leasesFromTheAnswer: [.revocationsHold]
         case .confirmsUnsavedKeys: [.nodesShareAKey]
         case .fillsTheMargin, .remembersFullDisks: [.deletionMakesRoom]
+        case .comparesNoHistories: [.noHistoryVanishes]
         case .keepsLittleLog: [.catchesUpOnce]
         case .overlooksSickDisks: [.oneDiskStopsNothing]
         case .evictsLocally: [.equalStates]

@@ -15,6 +15,7 @@ final class CoreCluster {
         var groups: [GroupID: RecoveredGroup] = [:]
         var peerRuns: PeerRuns?
         var openIncidents: [UInt8]?
+        var landmarks: [UInt8] = []
         var files: [GroupID: [File]] = [:]
         /// Indexes of snapshots that were taken out of use.
         var setAside: [LogIndex] = []
@@ -119,6 +120,7 @@ final class CoreCluster {
         configuration.register = disk.register
         configuration.peerRuns = disk.peerRuns ?? PeerRuns()
         configuration.openIncidents = disk.openIncidents.map { OpenIncidents(file: $0)! } ?? OpenIncidents()
+        configuration.landmarks = LandmarkTable(file: disk.landmarks)
         configuration.maxQueuedBytes = self.maxQueuedBytes
         configuration.wall = self.wall(node)
         configuration.checkpointInterval = self.checkpointInterval
@@ -356,6 +358,7 @@ final class CoreCluster {
             self.disks[node]!.peerRuns = try! PeerRuns(file: bytes)
             core.proof.peerRunsDurable(version)
         }
+        if let bytes = core.effects.landmarks { self.disks[node]!.landmarks = bytes }
         if let (bytes, number) = core.effects.openIncidents {
             self.incidentWrites.append((node, number))
             if self.failsIncidents.contains(node) {

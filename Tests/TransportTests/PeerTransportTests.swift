@@ -26,6 +26,8 @@ private final class Recorder: PeerTransportDelegate {
         self.senders.append(member)
     }
     func receivedBatchEnd() {}
+    var fences: [Incarnation] = []
+    func wasFenced(by recovery: Incarnation, saidBy node: NodeID) { self.fences.append(recovery) }
     func isBusy(_ node: NodeID, for time: Nanoseconds) {}
     func isRetired(_ member: MemberID) -> Bool { self.retired.contains(member) }
     /// By node, the run of the process that has its number.
@@ -140,6 +142,35 @@ struct PeerTransportTests {
         try await one.stop()
         try await group.shutdownGracefully()
         return result
+    }
+
+    /// With a new key, and the order to fence one old node.
+    private static func recovered(_ node: UInt32, oldKey: [UInt8] = Self.key, fences old: UInt32) -> LocalPeer {
+        var local = Self.local(node, incarnation: 9, key: [UInt8](repeating: 9, count: 32))
+        local.fenceOrder = FenceOrder(recovery: local.member.incarnation, key: oldKey, members: [Self.member(old)])
+        return local
+    }
+
+    @Test func aRecoveredNodeFencesAnOldNodeThatCalls() async throws {
+        let recovered = Self.recovered(1, fences: 2)
+        try await Self.pair(first: recovered) { _, two in
+            try await two.eventually("the notice") { $0.recorder.fences.first == recovered.member.incarnation }
+        }
+    }
+
+    @Test func aNoticeWithoutTheOldKeyFencesNobody() async throws {
+        try await Self.pair(first: Self.recovered(1, oldKey: [1, 2, 3], fences: 2)) { one, two in
+            try await one.eventually("a call") { $0.log.contains("is told to stop") }
+            try await two.eventually("the end of that call") { !$0.transport.isDialling(NodeID(1)) }
+            #expect(try await two.on { $0.recorder.fences } == [])
+        }
+    }
+
+    @Test func aRecoveredNodeFencesNobodyWhomItCalls() async throws {
+        try await Self.pair(second: Self.recovered(2, fences: 1)) { one, two in
+            try await two.eventually("the refusal") { $0.log.contains("does not have this cluster's key") }
+            #expect(try await one.on { $0.recorder.fences } == [])
+        }
     }
 
     @Test(

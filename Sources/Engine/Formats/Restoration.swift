@@ -65,24 +65,11 @@ package struct Restoration: Sendable, Equatable {
     private static let magic: UInt32 = 0x5453_524b
 
     /// u32 checksum of what follows, "KRST", the restoration.
-    package var file: [UInt8] {
-        var out: [UInt8] = []
-        out.append(littleEndian: UInt32(0))
-        out.append(littleEndian: Self.magic)
-        self.encode(into: &out)
-        out.replace(at: 0, littleEndian: CRC32C.of(out[4...]))
-        return out
-    }
+    package var file: [UInt8] { CheckedFile.bytes(magic: Self.magic, self.encode) }
 
     /// Nil if the file is corrupt.
     package init?(file bytes: [UInt8]) {
-        let found = bytes.withUnsafeBytes { raw -> Restoration? in
-            var reader = ByteReader(raw)
-            guard let checksum = try? reader.read(UInt32.self), checksum == CRC32C.of(bytes[4...]),
-                (try? reader.read(UInt32.self)) == Self.magic
-            else { return nil }
-            return try? Restoration(&reader)
-        }
+        let found = CheckedFile.read(bytes, magic: Self.magic) { try Restoration(&$0) }
         guard let found else { return nil }
         self = found
     }

@@ -216,8 +216,8 @@ package final class DataDirectory: Sendable {
 
     /// All that a node makes in its directory, beside what it has set aside.
     static func isOwn(_ name: String) -> Bool {
-        ["journal", "snapshots", "chunks", Self.next, Restoration.fileName].contains(name)
-            || NodeFile(rawValue: name) != nil
+        ["journal", "snapshots", "chunks", Self.next, Restoration.fileName, Landmarks.fileName].contains(name)
+            || NodeFile(rawValue: name) != nil || Self.isOfFence(name)
             || Self.isBystander(name)
     }
 

@@ -22,6 +22,8 @@ package struct Survivor: Sendable {
     package let clusterKey: [UInt8]?
     /// The cluster's certificate authority, as it last knew it.
     package let authority: ClusterSeed.Authority
+    /// The cluster's seed with the key that it last used; nil if that cannot be read.
+    fileprivate let lastSeed: ClusterSeed?
     /// What it knew of all nodes' starts, its own too; of some no more than that there were any.
     fileprivate let runs: PeerRuns
     /// The names of its files of chunks.
@@ -39,6 +41,8 @@ package struct Survivor: Sendable {
             self.identity = identity
             self.strategy = seed?.strategy ?? .consensus
             self.clusterKey = seed?.key
+            let seedFolder = DataDirectory.seed(path: path) == nil ? path + "/.." : path
+            self.lastSeed = seed.map { DataDirectory.present($0, path: seedFolder) }
             self.authority = seed.map { DataDirectory.present($0, path: path).authority } ?? .init()
             self.address = (own?.host ?? "127.0.0.1", own?.port ?? 7100 + Int(identity.node.rawValue))
             self.founders = seed?.peers.map(\.member)
@@ -128,6 +132,7 @@ package enum Salvage {
         package var decisions: [GroupID: [[UInt8]]] = [:]
         /// The new cluster keeps the old one's certificate authority, so that its clients trust it.
         package private(set) var authority = ClusterSeed.Authority()
+        fileprivate var fenceOrder: FenceOrder?
 
         init(path: String, identity: NodeIdentity, groups: [RecoveredGroup]) {
             self.path = path
@@ -138,6 +143,15 @@ package enum Salvage {
         /// The newest of those that are offered counts.
         package mutating func offer(_ authority: ClusterSeed.Authority) {
             if authority.version > self.authority.version { self.authority = authority }
+        }
+
+        /// The new node will stop the nodes of the heir's cluster that call it. False if no survivor has their key.
+        package mutating func fenceCluster(of heir: Survivor, beside others: [Survivor]) -> Bool {
+            let all = ([heir] + others).filter { $0.founders == heir.founders }
+            guard let seed = all.compactMap(\.lastSeed).max(by: { $0.keyVersion < $1.keyVersion }) else { return false }
+            let members = Set(all.flatMap { $0.runs.members.map(\.member) }).sorted()
+            self.fenceOrder = FenceOrder(recovery: self.identity.incarnation, key: seed.key, members: members)
+            return true
         }
 
         /// With its snapshot and its pages.
@@ -276,6 +290,9 @@ package enum Salvage {
             try Files.replace(path + "/" + name, with: Array(seed.text.utf8), directory: path)
         }
         for name in Self.runFiles { try Files.replace(path + "/" + name, with: runs.file, directory: path) }
+        if let order = draft.fenceOrder {
+            try Files.replace(path + "/" + FenceOrder.fileName, with: order.file, directory: path)
+        }
         // Last: before it the directory is nobody's.
         try DataDirectory.write(identity, path: path)
     }

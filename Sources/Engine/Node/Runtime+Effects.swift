@@ -31,6 +31,7 @@ extension Runtime {
         if repliesGoFirst { self.sendMessages() }
         for action in self.core.effects.snapshots { self.perform(action) }
         if let (bytes, version) = self.core.effects.peerRuns { self.runs.submit(bytes, version: version) }
+        if let bytes = self.core.effects.landmarks { self.landmarks.submit(bytes, version: 0) }
         if let (bytes, number) = self.core.effects.openIncidents {
             self.incidents.submit(bytes, version: number)
         }

@@ -38,6 +38,9 @@ extension Runtime: PeerTransportDelegate {
         case .reportWanted(let ticket): self.sendReport(for: ticket, to: member.node)
         case .report(let ticket, let json): self.reportRelay.receive(json, for: ticket, from: member.node)
         case .clients(let report): self.receive(report, from: member.node)
+        case .history(let history):
+            guard case .fenced(let recovery) = history.body else { return self.core.receive(message, from: member) }
+            self.wasFenced(by: recovery, saidBy: member.node)
         default: self.core.receive(message, from: member)
         }
     }

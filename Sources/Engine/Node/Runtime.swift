@@ -36,6 +36,8 @@ final class Runtime {
     var isCheckingDirectory = false
     let transport: PeerTransport
     let runs: LatestWriter
+    let landmarks: LatestWriter
+    let liftedFences: [String]
     let scrubber: Scrubber
     let directory: DataDirectory
     let gauge: DiskGauge
@@ -119,6 +121,8 @@ final class Runtime {
         self.peerPort = parts.local.listenPort
         self.announcedPorts = [parts.identity.node: parts.local.ports]
         self.runs = parts.runs
+        self.landmarks = parts.landmarks
+        self.liftedFences = parts.liftedFences
         self.scrubber = parts.scrubber
         self.directory = parts.directory
         self.gauge = parts.gauge
@@ -140,6 +144,7 @@ final class Runtime {
         core.openIncidents = parts.openIncidents
         core.keptTails = parts.keptTails
         core.restoration = parts.restoration
+        core.landmarks = parts.savedLandmarks
         core.wall = Clock.wall
         core.lastAlive = parts.directory.lastAlive
         core.requestTimeout = .milliseconds(UInt64(parts.configuration.requestTimeoutMilliseconds))

@@ -114,6 +114,9 @@ package final class Server: Sendable {
     private func serveOn(
         loop: any EventLoop, servers: any EventLoop, logger: Logger, ready: @escaping @Sendable (ReadyAddresses) -> Void
     ) async throws {
+        guard DataDirectory.fence(at: self.configuration.directory) == nil else {
+            throw ServerError.fenced(self.configuration.directory)
+        }
         var damage = DataDirectory.damagedFiles(at: self.configuration.directory)
         var directory = try Self.open(self.configuration)
         defer { if !self.configuration.ownsProcess { directory.unlock() } }
@@ -133,6 +136,12 @@ package final class Server: Sendable {
             {
             case .stopped: return withExtendedLifetime(directory) {}
             case .failed(let error): throw error
+            case .fenced(let recovery):
+                // Without the file, the next start is told again.
+                do { try directory.fence(by: recovery) } catch {
+                    logger.error("cannot record the fence", metadata: ["reason": "\(error)"])
+                }
+                throw ServerError.fenced(directory.path)
             case .anew(let run): directory = try directory.begunAnew(after: run)
             case .continued(let run): directory = try directory.continued(after: run)
             case .restored(let restoration, let run): directory = try directory.restored(by: restoration, after: run)
@@ -175,6 +184,7 @@ package final class Server: Sendable {
         local.encryption = configuration.peerEncryption
         local.ports = configuration.announcedPorts
         local.release = configuration.release ?? ""
+        local.fenceOrder = directory.fenceOrder
         local.keys.replace(with: nodes.keyRing.accepted)
         let peers = nodes.nodes.filter { $0.node != identity.node }.map {
             PeerAddress(member: $0.member, host: $0.host, port: $0.port)
@@ -214,6 +224,8 @@ package final class Server: Sendable {
         let peerRuns = PeerRunsFile.read(directory: directory.path, logger: logger)
         let runs = PeerRunsFile.writer(directory: directory.path) { inbox.peerRuns($0, $1) }
         defer { runs.close() }
+        let landmarks = LandmarksFile.writer(directory: directory.path)
+        defer { landmarks.close(timeout: .seconds(1)) }
         let gauge = DiskGauge(wantedMargin: configuration.wantedDiskMargin)
         gauge.measureJournal(in: directory.journalPath, segmentBytes: configuration.segmentBytes)
         let context = ServiceContext(
@@ -258,7 +270,9 @@ package final class Server: Sendable {
             runs: runs, peerRuns: peerRuns, scrubber: scrubber, directory: directory, gauge: gauge, inbox: inbox,
             journalBytes: journalBytes, incidents: incidents, openIncidents: openIncidents,
             isJournalDamaged: !recovered.damage.isEmpty, services: services, contents: contents,
-            serverLoop: servers)
+            serverLoop: servers, landmarks: landmarks)
+        start.savedLandmarks = LandmarksFile.read(directory: directory.path)
+        start.liftedFences = directory.liftedFences
         start.damageAtStart = damage
         start.crashNotes = crashes?.read()
         start.replay = replay
@@ -379,6 +393,8 @@ package final class Server: Sendable {
 enum ServerEnd: Sendable {
     case stopped
     case failed(ServerError)
+    /// A recovery has replaced the cluster. The node records that, and never starts again.
+    case fenced(by: Incarnation)
     /// The disk counts as lost, whoever found out: the directory begins anew, and the node serves again as another
     /// incarnation, its runs numbered on from the latest that is known of it.
     case anew(after: Run)
@@ -415,6 +431,9 @@ struct StartParts: Sendable {
     var services: [(kind: SpaceKind, service: OpenService)]
     var contents: (any ContentStore)?
     var serverLoop: any EventLoop
+    var landmarks: LatestWriter
+    var savedLandmarks = LandmarkTable()
+    var liftedFences: [String] = []
     var keptTails: [KeptTail] = []
     var damageAtStart: [Rot] = []
     /// Nil if this process leaves none.

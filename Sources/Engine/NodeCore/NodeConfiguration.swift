@@ -29,6 +29,8 @@ package struct NodeConfiguration: Sendable {
     package var keptTails: [KeptTail] = []
     /// What the file of that name held, if there is one.
     package var restoration: Restoration?
+    /// What the file of that name held.
+    package var landmarks = LandmarkTable()
     /// The wall clock at the start.
     package var wall = WallTime(nanoseconds: 0)
     /// When an earlier run was last known to serve.

@@ -15,6 +15,7 @@ package final class NodeCore: CorePart {
     package let book: IncidentBook
     let decisions: Decisions
     package let proof: DiskProof
+    package let history: HistoryJudge
     package let disks: DiskWatch
     package let memory: MemoryKeeper
     package let contents: ContentsWatch
@@ -47,6 +48,7 @@ package final class NodeCore: CorePart {
         self.book = IncidentBook(table)
         self.decisions = Decisions(table)
         self.proof = DiskProof(table)
+        self.history = HistoryJudge(table, book: self.book, proof: self.proof)
         self.disks = DiskWatch(table, journal: self.journal, book: self.book)
         self.memory = MemoryKeeper(table)
         self.contents = ContentsWatch(table, book: self.book, disks: self.disks)
@@ -167,6 +169,7 @@ package final class NodeCore: CorePart {
         self.control.appointer.superviseRecords(isTick: true)
         self.eligibility.considerDetour()
         self.proof.superviseRollback()
+        self.history.tick()
         self.control.recoverer.superviseRestoration()
         self.control.placer.considerPlacements()
         self.control.balancer.superviseBalance()
@@ -241,6 +244,7 @@ package final class NodeCore: CorePart {
         if group.crashGuard?.needsReadIndex == true { self.containment?.askForReadIndex(of: group) }
         group.replica.flush(now: self.now, into: &group.effects)
         self.drain(group)
+        self.history.landmarks.follow(group)
         let applied = group.appliedIndex
         self.apply(group)
         // The leader may have to evict now, or have room for the writes that it held back.
@@ -264,6 +268,7 @@ package final class NodeCore: CorePart {
         for message in group.effects.sendNow { self.effects.messages.append((message.to.node, .replica(message))) }
         group.effects.sendNow.empty()
         for answer in group.effects.reads where !self.confirmer.takeAnswer(answer.ticket, answer.index) {
+            if self.history.takeAnswer(answer.ticket) { continue }
             group.reads.answer(answer.ticket, answer.index)
             group.crashGuard?.answered(answer.ticket, with: LogPosition(term: group.replica.term, index: answer.index))
         }
@@ -273,8 +278,7 @@ package final class NodeCore: CorePart {
         }
         group.effects.failedReads.empty()
         for (index, member) in group.effects.divergences {
-            self.effects.events.append(.diverged(group.id, index, member.node))
-            self.proof.judgeContradiction(in: group, with: member)
+            self.history.foundContradiction(in: group, at: index, with: member)
         }
         group.effects.divergences.empty()
         if group.holes != nil { self.state.holes.followHoleRepair(of: group) }

@@ -89,6 +89,8 @@ package enum Feature: Sendable {
     case commonMoments
     /// A cache installs its contents in one step, and a space of kind `postgres` can begin with the archive's files.
     case installs
+    /// Nodes compare their histories when they connect, and a confirmed recovery stops the old cluster's nodes.
+    case landmarks, fences
     /// The locks of a mount's lease can outlast it, and a mount's root keeps its owner and mode.
     case lingeringLocks
     /// Nodes tell each other which clients are connected to the floating address.
@@ -115,7 +117,7 @@ package enum Feature: Sendable {
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
-            .clientService, .clientReports, .lingeringLocks:
+            .clientService, .clientReports, .landmarks, .fences, .lingeringLocks:
             10
         }
     }

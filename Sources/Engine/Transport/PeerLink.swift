@@ -178,8 +178,12 @@ final class PeerLink: ChannelInboundHandler {
             return context.close(promise: nil)
         }
         if let dialled = self.dialled, self.takeProvedRefusal(bytes, by: dialled.node, context) { return }
+        if let dialled = self.dialled, self.takeFenceNotice(bytes, by: dialled.node, context) { return }
         let hello: Hello
         do { hello = try bytes.withUnsafeBytes { try Hello($0) } } catch { return self.refuse(.malformed, context) }
+        if !self.isDialler, let notice = self.transport.fenceNotice(for: hello, bytes) {
+            return self.refuse(.removed, context, proved: notice)
+        }
         if let refusal = self.transport.judge(hello) {
             self.transport.refused(hello.member.node, refusal, byPeer: false)
             let proved = Proof.proved(refusal, key: self.transport.local.keys.own, hello: bytes)
@@ -224,6 +228,16 @@ final class PeerLink: ChannelInboundHandler {
         self.outcome = .declined
         context.close(promise: nil)
         self.transport.refusedWithProof(by: node, refusal)
+        return true
+    }
+
+    /// False if the bytes are no `FenceNotice` for this end's hello.
+    private func takeFenceNotice(_ bytes: [UInt8], by node: NodeID, _ context: ChannelHandlerContext) -> Bool {
+        let keys = self.transport.local.keys.accepted
+        guard let recovery = FenceNotice.recovery(in: bytes, answering: self.ownHello, keys: keys) else { return false }
+        self.outcome = .declined
+        context.close(promise: nil)
+        if !self.transport.isStopped { self.transport.delegate?.wasFenced(by: recovery, saidBy: node) }
         return true
     }
 

@@ -21,6 +21,7 @@ package struct LocalPeer: Sendable {
     package var encryption = PeerEncryption.auto
     package var ports: [AnnouncedPort] = []
     package var release = ""
+    package var fenceOrder: FenceOrder?
 
     package init(
         cluster: ClusterID, member: MemberID, history: RunHistory, key: [UInt8], listenHost: String, listenPort: Int,
@@ -59,6 +60,8 @@ package protocol PeerTransportDelegate: AnyObject {
     func numberTaken(by node: NodeID)
     /// This node was removed from the cluster, as a peer says that has the key.
     func wasRemoved(saidBy node: NodeID)
+    /// A recovery has replaced this cluster, as a holder of its key says at that node's address.
+    func wasFenced(by recovery: Incarnation, saidBy node: NodeID)
     /// Much has gone over the connection for so long: what waits for an answer may be behind it.
     func isBusy(_ node: NodeID, for time: Nanoseconds)
     /// Where a node is reached is known, or has changed.
@@ -74,6 +77,9 @@ package final class PeerTransport {
     var peers: [Peer] = []
     private var listener: (any Channel)?
     private var halfOpen = 0
+    /// The old cluster's disks whose calls have been logged.
+    private var fenced: Set<MemberID> = []
+    private var lastCalled = bootTime
     private(set) var isStopped = false
     private var lastSupervised = Instant(nanoseconds: 0)
     private var generator = SystemRandomNumberGenerator()
@@ -99,6 +105,8 @@ package final class PeerTransport {
     static let supervision = Nanoseconds.milliseconds(50)
     /// A node that is refused dials again each second.
     private static let refusalMemory = Nanoseconds.seconds(5)
+    /// How often an absent peer is called by the side that otherwise only waits for it.
+    private static let calls = Nanoseconds.seconds(1)
     static let lookUps = Nanoseconds.seconds(5)
     /// From one look to the next: more than questions, answers and commit indexes take.
     static let busyBytes: UInt64 = 32 << 10
@@ -265,6 +273,7 @@ package final class PeerTransport {
         let late = now - self.lastSupervised
         guard late >= Self.supervision, !self.isStopped else { return }
         self.lastSupervised = now
+        self.callAbsentPeers(now: now)
         for at in self.peers.indices {
             if self.peers[at].isNamed, now - self.peers[at].lookedUpAt >= Self.lookUps {
                 self.lookUp(at)
@@ -289,6 +298,16 @@ package final class PeerTransport {
             self.peers[at].repeatsSince = since
             guard now - since >= Self.supervision, isHeard(self.peers[at].address.member.node) else { continue }
             self.dial(at, self.peers[at].dialling.standsStill(now: now))
+        }
+    }
+
+    /// A recovered node may have taken an absent peer's address, and it calls nobody of the old cluster.
+    private func callAbsentPeers(now: Instant) {
+        guard now - self.lastCalled >= Self.calls else { return }
+        self.lastCalled = now
+        for at in self.peers.indices
+        where self.peers[at].link == nil && self.peers[at].address.member.node > self.local.member.node {
+            self.dial(at, self.peers[at].dialling.start())
         }
     }
 
@@ -409,6 +428,19 @@ package final class PeerTransport {
             return .wrongIncarnation
         }
         return nil
+    }
+
+    /// Nil unless the caller is of a cluster that this node's recovery has replaced.
+    func fenceNotice(for hello: Hello, _ bytes: [UInt8]) -> [UInt8]? {
+        guard let order = self.local.fenceOrder, hello.cluster == self.local.cluster,
+            let notice = FenceNotice.answer(to: hello, bytes, by: order)
+        else { return nil }
+        if self.fenced.insert(hello.member).inserted {
+            self.logger.warning(
+                "a node of the cluster from before the recovery has called, and is told to stop",
+                metadata: ["peer": "\(hello.member.node)"])
+        }
+        return notice
     }
 
     /// The handshake is done on both sides.

@@ -40,8 +40,8 @@ public struct KintsugiCommand: ParsableCommand {
         (
             "Repair",
             [
-                RecoverCommand.self, ResumeCommand.self, ScrubCommand.self, QuarantineCommand.self, UnbanCommand.self,
-                JournalCommand.self,
+                RecoverCommand.self, UnfenceCommand.self, ResumeCommand.self, ScrubCommand.self, QuarantineCommand.self,
+                UnbanCommand.self, JournalCommand.self,
             ]
         ),
         (

@@ -118,6 +118,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case deletionMakesRoom
     /// A catch-up that no fault interrupts ends in time, and sends at most 1.5 times one snapshot and the log since.
     case catchesUpOnce
+    /// A disk that returns with agreed entries of another history is set aside whole, and an incident says where it is.
+    case noHistoryVanishes
     /// One sick disk stops no space that has enough other copies.
     case oneDiskStopsNothing
     /// If all disks are equally slow, no leader and no in-sync set changes.

@@ -169,6 +169,7 @@ extension World {
         }
         // A disk that was lost takes its words along: also those that it wrote while it did not know yet.
         node.notedFacts = FactSet()
+        node.disk.landmarks = []
         let kept = node.disk.list("").filter { name in
             name == Self.next || Self.seedFiles.contains(name)
                 || (Self.identityFiles.contains(name)

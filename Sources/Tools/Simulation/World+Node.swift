@@ -89,6 +89,7 @@ extension World {
         if self.options.bug != .forgetsIncidents { configuration.openIncidents = incidents }
         configuration.keptTails = self.keptTails(of: node)
         configuration.restoration = self.restoration(of: node)
+        configuration.landmarks = LandmarkTable(file: node.disk.landmarks)
         configuration.strategy = self.options.strategy
         if self.mayLoseTails { configuration.maxLag = Self.maxLag }
         configuration.lastAlive = self.options.bug == .missesOwnAbsence ? nil : node.lastAlive
@@ -159,7 +160,7 @@ extension World {
             return false
         }
         guard self.access == nil, self.trial == nil, self.archive == nil, self.traps == nil,
-            self.options.reads == .quorum, self.schedule.model[.wrongBoot] == 0
+            self.options.reads == .quorum, self.schedule.model[.wrongBoot] == 0, self.schedule.model[.lateDisk] == 0
         else {
             return false
         }

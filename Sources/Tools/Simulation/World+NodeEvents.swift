@@ -82,6 +82,8 @@ extension World {
         case .sessionRefused(_, let origin, let run): self.note(.sessionRefused, node, UInt64(origin.rawValue), run)
         case .sequenceGap(_, let expected, let found): self.note(.gap, node, expected, found)
         case .diverged(let group, let index, let peer):
+            let ends = [node, self.nodes[Int(peer.rawValue) - 1]]
+            if ends.contains(where: self.faults.lateDisks.hasOtherHistory) { break }
             throw Violation(.noDivergence, "node \(node.number) against node \(peer) in group \(group) at \(index)")
         case .diskFailed(let fault): self.note(.diskFailed, node, UInt64(fault.rawValue))
         case .diskRecovered: self.note(.diskRecovered, node)

@@ -142,6 +142,7 @@ extension World {
             self.add(.action(action), to: node)
         }
         if let (bytes, version) = core.effects.peerRuns { self.add(.peerRuns(bytes, version: version), to: node) }
+        if let bytes = core.effects.landmarks, node.disk.condition == .well { node.disk.landmarks = bytes }
         if let (bytes, number) = core.effects.openIncidents {
             self.add(.openIncidents(bytes, number: number), to: node)
         }

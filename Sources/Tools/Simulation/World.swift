@@ -234,7 +234,7 @@ package final class World {
         report.undoneMilliseconds = self.faults.clocks.undoneMilliseconds
         report.archive = self.archive?.report
         report.traps = self.traps?.report ?? TrapReport()
-        report.hasPassedTrial = self.trial?.isPassed == true
+        report.hasPassedTrial = self.trial?.isPassed == true || self.faults.lateDisks.hasHappened
         for load in self.loads { load.add(to: &report) }
         return report
     }

@@ -90,9 +90,10 @@ package struct ConditionSet: Sendable {
         return true
     }
 
-    /// Adds to what was done about a fault of this node. Actions beyond the limits are left out.
-    package mutating func note(_ cause: Incident.Cause, bytes: Int, action: String) {
-        guard let at = self.followed.lastIndex(where: { $0.fact.subject == self.me && $0.fact.cause == cause }) else {
+    /// Adds to what was done about a fault, by default of this node. Actions beyond the limits are left out.
+    package mutating func note(_ cause: Incident.Cause, of node: NodeID? = nil, bytes: Int, action: String) {
+        let subject = node ?? self.me
+        guard let at = self.followed.lastIndex(where: { $0.fact.subject == subject && $0.fact.cause == cause }) else {
             return
         }
         self.followed[at].fact.bytesRepaired += UInt64(bytes)

@@ -18,6 +18,8 @@ public struct RecoveredGroup: Sendable, Equatable {
     public var isVoteUncertain = false
     /// It is gone, and all that was of it: the journal remembers that as long as it may have to.
     public var isDropped = false
+    /// The core adds them from their own file.
+    package var landmarks = Landmarks()
 
     public init(group: GroupID) { self.group = group }
 

@@ -41,6 +41,8 @@ public enum PeerMessage: Sendable, Equatable {
     case clients(ClientReport)
     /// Exchanged when a disk turns out to be an older copy of itself.
     case logReport(LogReport)
+    /// Whether two nodes' disks are of one history.
+    case history(HistoryMessage)
     /// What the sender's state at a checkpoint is, for everyone to compare with theirs.
     case stateDigest(StateDigest)
     /// Does your core answer? It does so at once, with what its heartbeat says.

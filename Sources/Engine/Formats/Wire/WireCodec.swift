@@ -48,6 +48,7 @@ public enum WireCodec {
         case logReport = 56
         case reportWanted = 57
         case report = 58
+        case history = 60
         case clients = 62
     }
 
@@ -151,6 +152,9 @@ public enum WireCodec {
         case .logReport(let report):
             out.append(Kind.logReport.rawValue)
             report.encode(into: &out)
+        case .history(let message):
+            out.append(Kind.history.rawValue)
+            message.encode(into: &out)
         case .contradiction(let group, let term):
             out.append(Kind.contradiction.rawValue)
             out.append(littleEndian: group.rawValue)
@@ -330,7 +334,7 @@ public enum WireCodec {
     ) throws(MalformedBytes) -> PeerMessage {
         let isOfNoGroup =
             kind == .quarantine || kind == .logReport || kind == .copiesReply || kind == .runs || kind == .question
-            || kind == .answer || kind == .clients
+            || kind == .answer || kind == .clients || kind == .history
             || kind == .suspicion || kind == .nodes || kind == .reportWanted || kind == .report
         let group = isOfNoGroup ? .system : GroupID(rawValue: try reader.read(UInt64.self))
         switch kind {
@@ -425,6 +429,7 @@ public enum WireCodec {
         case .quarantine: return .quarantine(try TailTransfer(&reader))
         case .clients: return .clients(try ClientReport(&reader))
         case .logReport: return .logReport(try LogReport(&reader))
+        case .history: return .history(try HistoryMessage(reading: &reader))
         case .contradiction:
             return .contradiction(group: group, term: try reader.read(UInt64.self))
         case .nodes:
@@ -562,7 +567,7 @@ public enum WireCodec {
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
             .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted,
-            .report, .clients:
+            .report, .clients, .history:
             throw MalformedBytes("not a replica's message")
         }
     }

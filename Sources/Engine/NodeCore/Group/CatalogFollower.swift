@@ -140,6 +140,7 @@ final class CatalogFollower: CorePart {
             machine: self.table.emptyMachine(id == .system ? nil : kind, id),
             origin: placement == nil ? self.table.firstStream(into: id) : self.table.noStream)
         if let placement { group.follow(placement) }
+        group.landmarks = recovered?.landmarks ?? Landmarks()
         self.table.insert(group)
         self.decisions.groupOpened()
         self.containment?.opened(group)

@@ -100,6 +100,7 @@ final class Group: Entrance {
     }
     /// As its leader in this term: who has committed entries that are not this log's.
     var contradicting: (term: Term, members: Set<MemberID>) = (0, [])
+    var landmarks = Landmarks()
     /// When this replica last said what its state is at checkpoints that nobody confirmed.
     var toldDigestsAt = Instant(nanoseconds: 0)
     /// Checkpoints up to here are not judged any more.

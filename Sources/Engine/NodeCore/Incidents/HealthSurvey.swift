@@ -36,7 +36,7 @@ package final class HealthSurvey: CorePart {
     func tick() {
         self.book.clock.follow(
             own: self.wall, majority: self.table.wallReached(by: self.system.replica.membership), now: self.now)
-        var wrong = self.ownAbsence() + self.ownFaults + self.lostDisks
+        var wrong = self.ownAbsence() + self.ownFaults + self.lostDisks + self.book.abandonedDisks
         for at in self.roster.peers.indices { wrong += self.symptoms(ofPeer: at) }
         if let vacancy = self.address.survey(), self.servesSince != nil { wrong.append(vacancy) }
         if self.servesSince == nil, self.mayServe { (self.servesSince, self.book.hasServed) = (self.now, true) }
@@ -142,6 +142,8 @@ package final class HealthSurvey: CorePart {
                     ? peer.isStale || !self.isInPlace(peer.member)
                     : peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
             else { return nil }
+            // The runbook of a lost disk would delete the only copy of that history.
+            guard !self.book.recordsAbandoned(peer.member.node) else { return nil }
             // The last run of the disk that is gone.
             var run: Run = 0
             for known in self.proof.runMemory.runs.members where known.member.node == peer.member.node {

@@ -20,6 +20,8 @@ package final class IncidentBook: CorePart {
     private var unreported: Set<GroupID> = []
     /// What the parts have found, and not repaired yet.
     private(set) var damage: [Incident.Cause] = []
+    /// Peers' disks of another history, until they are retired. At most one for each node.
+    private var abandoned: [(disk: MemberID, run: Run)] = []
     private(set) var fullDisk = FullDiskEpisode()
     /// Found by the scrubber in this run, and put right again.
     private var rotFound = 0
@@ -80,6 +82,30 @@ package final class IncidentBook: CorePart {
     /// Whether the disk is too full for chunks, or for a space to grow.
     func noteRoom(_ room: DiskRoom, isFull: Bool) {
         self.fullDisk.follow(isFull: isFull || self.damage.contains(.diskFull), room: room, now: self.now)
+    }
+
+    // MARK: Other histories
+
+    /// The cluster goes on without the history of a peer's disk.
+    func abandon(_ disk: MemberID, run: Run) {
+        let isKnown = self.abandoned.contains { $0.disk == disk }
+        self.abandoned.removeAll { $0.disk.node == disk.node }
+        self.abandoned.append((disk, run))
+        self.notice(Symptom(.rolledBack, of: disk.node, run: run))
+        guard !isKnown else { return }
+        let action = "node \(disk.node) had writes of another history: they are in its lost-\(disk.incarnation)-*"
+        self.conditions.note(.rolledBack, of: disk.node, bytes: 0, action: action)
+    }
+
+    var abandonedDisks: [Symptom] { self.abandoned.map { Symptom(.rolledBack, of: $0.disk.node, run: $0.run) } }
+
+    func forgetAbandonedDisks(where isRetired: (MemberID) -> Bool) { self.abandoned.removeAll { isRetired($0.disk) } }
+
+    /// Whether the ledger has an open record of that, by any peer of the node.
+    func recordsAbandoned(_ node: NodeID) -> Bool {
+        self.catalog.ledger.facts.conditions.all.contains {
+            $0.cause == .rolledBack && $0.subject == node && $0.key.observer != node && !$0.isOver
+        }
     }
 
     // MARK: Rot

@@ -131,7 +131,7 @@ package final class DiskProof: CorePart {
     /// 2. 1 and 2 go on from what they have, and write. 3 has a later state: its disk will never fit in again.
     ///
     /// So the history that a majority has is the group's, be the odd one its follower or its leader. What is on that disk is
-    /// put aside whole, for a person who wants it.
+    /// put aside whole, for a person who wants it. This is for peers before version 10; `HistoryJudge` judges the others.
     func judgeContradiction(in group: Group, with member: MemberID) {
         let term = group.replica.term
         guard group.isLeader else {
@@ -189,6 +189,7 @@ package final class DiskProof: CorePart {
         guard !self.identity.isLost, !self.identity.refusesToFound else { return }
         self.considerProof()
         for at in self.roster.peers.indices where self.roster.peers[at].isConnected {
+            guard !self.roster.peers[at].owesGreeting else { continue }
             guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.roster.peers[at].owesVersion = nil
             var runs = self.runMemory.durable

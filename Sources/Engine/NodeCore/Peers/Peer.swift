@@ -25,6 +25,8 @@ struct Peer {
     var heardVersion: UInt64 = 0
     /// It is to be told what we remember, when our file has this version.
     var owesVersion: UInt64?
+    /// Its landmarks have not come on this connection. It is told of no runs before, since those may be of another history.
+    var owesGreeting = false
     /// The connection ended and the re-dial was refused.
     var isRefused = false
     /// Its heartbeats stay away.

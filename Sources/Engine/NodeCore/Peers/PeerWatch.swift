@@ -343,7 +343,8 @@ extension PeerWatch {
             }
         case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
-            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients:
+            .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients,
+            .history:
             return false
         }
     }
@@ -369,7 +370,8 @@ extension PeerWatch {
             self.heard(self.roster.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
-            .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients:
+            .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients,
+            .history:
             break
         }
     }

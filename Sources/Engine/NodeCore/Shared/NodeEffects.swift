@@ -31,6 +31,8 @@ package final class NodeEffects {
     /// To take the place of the file of open incidents; answered by `IncidentReporter.openIncidentsDurable(number)`, or
     /// `openIncidentsFailed`. Nothing waits for it but the ledger.
     package var openIncidents: (bytes: [UInt8], number: UInt64)?
+    /// To take the place of the file `landmarks`. Nothing waits for it, and it need not be durable.
+    package var landmarks: [UInt8]?
     /// `NodeCore.register` is another one: who is reached where, and kept beside the journal.
     package var hasNewRegister = false
     package var events: [NodeEvent] = []
@@ -53,6 +55,7 @@ package final class NodeEffects {
         self.obsoleteSnapshots.empty()
         self.peerRuns = nil
         self.openIncidents = nil
+        self.landmarks = nil
         self.hasNewRegister = false
         self.events.empty()
         self.wantsTurn = false

@@ -23,7 +23,8 @@ struct RecoverCommand: ParsableCommand {
 
             The most recent replica of each space is used; the survivors are not changed. The new cluster has one node and a new \
             key: no node of the old one can rejoin. Users, S3 keys and the certificate authority stay. Writes that only the lost nodes had are missing, \
-            and the command names each space or shard that no survivor has.
+            and the command names each space or shard that no survivor has. With --accept-loss --stopped, the new node \
+            fences each node of the old cluster that calls its address. Leave those flags out of a rehearsal.
             If no disk is left, use the archive. This fences the old cluster for good; rehearse with `backup open`:
               kintsugi recover --from /backups --host 10.1.0.1 \\
                 --key-file backup.key --accept-loss --stopped
@@ -81,8 +82,11 @@ struct RecoverCommand: ParsableCommand {
         }
     }
 
+    /// Otherwise it may be a rehearsal on a copy, which must not stop the cluster that serves.
+    private var isConfirmed: Bool { self.archive.acceptLoss && self.archive.stopped }
+
     private func salvage(at site: RecoverySite) throws {
-        guard self.dir != nil || self.archive.acceptLoss && self.archive.stopped else {
+        guard self.dir != nil || self.isConfirmed else {
             throw CommandFailure.usage(
                 "Nothing was changed. A recovery gives up the writes that only the other nodes have. Make sure that those stay stopped, and confirm with --accept-loss --stopped."
             )
@@ -113,7 +117,12 @@ struct RecoverCommand: ParsableCommand {
             var findings = Findings()
             try Salvage.make(
                 at: path, gather: { try Salvage.gather(from: heir, beside: found, into: path) },
-                complete: { findings = try Self.complete(&$0, of: heir, beside: found) })
+                complete: { draft in
+                    findings = try Self.complete(&draft, of: heir, beside: found)
+                    if self.isConfirmed, !draft.fenceCluster(of: heir, beside: found) {
+                        findings.warnings.append("No survivor has the old key, so the old nodes cannot be fenced.")
+                    }
+                })
             // Applications find it where they had it. What was put aside within a directory left its settings there.
             KeptSettings.write(
                 [heir.path, heir.path + "/.."].map(KeptSettings.read).first { !$0.isEmpty } ?? [:], to: path)

@@ -23,6 +23,9 @@ struct SetupCommand: ParsableCommand {
             The password comes from the seed, so it is the same on every machine. With a seed of `init --tls`, the node \
             requires TLS. For a floating address it also writes keepalived.conf, and starts the service kintsugi-address. \
             Existing files are kept, but for a seed from before a key rotation.
+
+            On a host that `kintsugi recover` has fenced, a join file of the recovered cluster also moves the old data to \
+            lost-before-... in the data directory.
             """)
 
     @Option(help: ArgumentHelp("The cluster's seed, from `kintsugi init` or `kintsugi node add`.", valueName: "file"))
@@ -48,16 +51,21 @@ struct SetupCommand: ParsableCommand {
                     once, keep one seed for all machines: stop this node, and move \(directory) and its data directory away.
                     """)
         }
-        try self.checkHistory(of: seed, against: installed, in: directory)
-        try Self.check(me, against: directory)
+        let fenced = FencedHost(data: try self.dataDirectory(configuredIn: directory), joining: seed)
+        if fenced == nil { try self.checkHistory(of: seed, against: installed, in: directory) }
+        try Self.check(me, against: directory, mayRenumber: fenced != nil)
         let keepalived = try self.keepalivedConfiguration(of: me, in: directory, by: seed)
         if mkdir(directory, 0o755) == 0 { chmod(directory, 0o755) }
         let password = try Self.password(of: seed, in: directory)
         // An empty disk could not rejoin with the old key.
-        let isOutdated = installed.map { $0.keyVersion < seed.keyVersion } ?? false
+        let isOutdated = fenced != nil || installed.map { $0.keyVersion < seed.keyVersion } ?? false
         print("This machine is node \(me.node), \(me.host).")
         try Self.install(seed.text, at: seedPath, for: owner, replaces: isOutdated)
         try Self.install(password + "\n", at: directory + "/password", for: owner)
+        if fenced != nil, let old = LocalCluster.read(directory + "/node.yaml") {
+            let settings = FencedHost.settings(old, renumbered: me.node)
+            if settings != old { try Self.install(settings, at: directory + "/node.yaml", for: owner, replaces: true) }
+        }
         try Self.install(Self.settings(of: me, in: directory, by: seed), at: directory + "/node.yaml", for: owner)
         // Empty until the node has served. The service may write this file, but create none.
         if let record = ServiceRecord(of: me.node.rawValue, in: seed, at: seedPath) {
@@ -67,6 +75,7 @@ struct SetupCommand: ParsableCommand {
             // It stays root's, because keepalived runs whatever scripts it names.
             try Self.install(keepalived.text, at: directory + "/keepalived.conf", for: nil, replaces: keepalived.isNew)
         }
+        try fenced?.setDataAside()
         guard self.into == nil else { return }
         try Self.startService(configuredIn: directory, restarts: isOutdated)
         if let keepalived { try Self.start("kintsugi-address.service", restarts: keepalived.isNew) }
@@ -102,15 +111,18 @@ struct SetupCommand: ParsableCommand {
 
     // MARK: The files
 
+    private func dataDirectory(configuredIn directory: String) throws(CommandFailure) -> String? {
+        let path = directory + "/node.yaml"
+        let settings = try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)
+        return settings[.dir] ?? (self.into == nil ? InstalledNode.usualDirectory : nil)
+    }
+
     /// A recovery keeps the cluster's ID, and has another founder. Machines that kept their old seed or data would form the old
     /// cluster again.
     private func checkHistory(of seed: ClusterSeed, against installed: ClusterSeed?, in directory: String)
         throws(CommandFailure)
     {
-        let path = directory + "/node.yaml"
-        let data =
-            try Settings.values(inFile: LocalCluster.read(path) ?? "", path: path)[.dir]
-            ?? (self.into == nil ? "/var/lib/kintsugi" : nil)
+        let data = try self.dataDirectory(configuredIn: directory)
         let formatted = data.flatMap { DataDirectory.seed(path: $0, cluster: seed.cluster)?.seed }
         if let data, formatted == nil, DataDirectory.seed(path: data) != nil {
             throw CommandFailure(
@@ -132,7 +144,9 @@ struct SetupCommand: ParsableCommand {
     }
 
     /// Refuses what would leave a node that cannot start, or that starts under another number.
-    private static func check(_ node: ClusterSeed.Node, against directory: String) throws(CommandFailure) {
+    private static func check(_ node: ClusterSeed.Node, against directory: String, mayRenumber: Bool)
+        throws(CommandFailure)
+    {
         if let password = LocalCluster.read(directory + "/password"), password.lines.allSatisfy(\.trimmed.isEmpty) {
             throw .configuration("\(directory)/password is empty. Put a password there, or delete it.")
         }
@@ -145,7 +159,7 @@ struct SetupCommand: ParsableCommand {
             )
         }
         let number = try Settings.values(inFile: settings, path: directory + "/node.yaml")[.node]
-        if let other = number, UInt32(other) != node.node.rawValue {
+        if let other = number, UInt32(other) != node.node.rawValue, !mayRenumber {
             throw CommandFailure(
                 code: 73, message: "\(directory)/node.yaml is for node \(other). Delete it to set up node \(node.node)."
             )

@@ -23,7 +23,7 @@ final class Checks: WorldPart {
     }
 
     func checkInvariants(_ node: SimulatedNode) throws {
-        guard let core = node.core else { return }
+        guard let core = node.core, !self.faults.lateDisks.hasOtherHistory(node) else { return }
         try self.world.invariants.check(core, of: node, maxLogBytes: self.world.maxLogBytes)
         try self.majorities.check(of: core, node)
         try self.succession.check(node)
@@ -42,6 +42,7 @@ final class Checks: WorldPart {
 
     /// When all is quiet: states, ledgers and the clients' history.
     func checkEnd() throws {
+        try self.faults.lateDisks.checkEnd()
         for load in self.world.loads { try load.checkEnd() }
         for group in self.world.groupsOfAll ?? World.groups {
             let digests = self.present.map { $0.core?.stateDigest(group) }

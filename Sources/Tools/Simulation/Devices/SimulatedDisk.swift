@@ -43,6 +43,8 @@ package final class SimulatedDisk {
     var takesSnapshots: Bool { self.condition == .well && !self.refusesSnapshots && self.freeBytes > 0 }
     /// In bytes; nil: it has no end. Beyond it no segment is made and no snapshot written.
     var capacity: Int?
+    /// The file of that name. It is kept apart, because nothing syncs it.
+    var landmarks: [UInt8] = []
 
     /// O(files).
     var freeBytes: Int {
@@ -64,6 +66,7 @@ package final class SimulatedDisk {
             copy.names.append((name, other))
         }
         copy.durableNames = copy.names
+        copy.landmarks = self.landmarks
         return copy
     }
 

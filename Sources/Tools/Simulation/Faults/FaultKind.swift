@@ -94,6 +94,8 @@ package enum FaultKind: String, Sendable, CaseIterable {
     // See `SimulatedTraps`.
     case lackOfMemory = "lack-of-memory"
     case wrongBoot = "wrong-boot"
+    /// See `LateDisks`.
+    case lateDisk = "late-disk"
 }
 
 /// How a kind of fault comes into a run.
@@ -331,6 +333,10 @@ extension FaultKind {
             }
         case .allDisksSlow:
             .optional(3, "alone: all syncs take up to 3 s; needs 1,500 ticks") { $0.world.trial?.injectSlowDisks(&$1) }
+        case .lateDisk:
+            .optional(3, "alone: restored disks serve, and the others return late; needs 600 ticks") {
+                try $0.lateDisks.inject(&$1)
+            }
         case .pauseAtRestore:
             .standing(1000, "when restored disks rejoin, the nodes with newer ones stand still", isOptional: true)
         case .deathAtElection:

@@ -11,6 +11,7 @@ final class Faults: WorldPart {
     private(set) lazy var snapshotErrors = SnapshotErrors(self.world)
     private(set) lazy var lostDisks = LostDisks(self.world)
     private(set) lazy var rollback = RollbackFaults(self.world)
+    private(set) lazy var lateDisks = LateDisks(self.world)
     private(set) lazy var deletedFiles = DeletedFiles(self.world)
     private(set) lazy var fileRot = FileRot(self.world)
     private(set) lazy var journalRot = SegmentRot(self.world)

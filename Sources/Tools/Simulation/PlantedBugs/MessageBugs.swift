@@ -96,6 +96,10 @@ final class MessageBugs: WorldPart {
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
         }
+        if self.options.bug == .comparesNoHistories, case .history(let said) = message {
+            if case .greeting = said.body { return .history(HistoryMessage(.greeting(LandmarkTable()))) }
+            if case .landmarks = said.body { return nil }
+        }
         if self.options.bug == .overlooksSickDisks, case .replica(let said) = message,
             case .appendReply(let reply) = said.body, case .readiness = reply.outcome
         {

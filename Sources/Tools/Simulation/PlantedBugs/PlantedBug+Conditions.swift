@@ -11,6 +11,7 @@ extension PlantedBug {
         case .deniesHoles: ["faults=rot-after-lag,every=200", "ticks=3000"]
         case .missesNoSegment: ["faults=deletions"]
         case .restoresAnyLog: ["faults=rollback,pause-at-restore,every=100", "ticks=600"]
+        case .comparesNoHistories: ["workload=writes", "faults=late-disk", "ticks=600"]
         case .keepsAllOfTheLog: ["faults=full-logs"]
         case .forgetsDrops: ["workload=quiet", "faults=process-crash,every=150", "ticks=600"]
         case .keepsLittleLog: ["workload=quiet", "faults=catch-up", "ticks=1200"]

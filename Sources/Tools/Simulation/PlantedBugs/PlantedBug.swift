@@ -100,6 +100,7 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case completesWithoutChunks = "completes-without-chunks"
     case holdsNoWrites = "holds-no-writes"
     case promotesBeforeMarker = "promotes-before-marker"
+    case comparesNoHistories = "compares-no-histories"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -209,6 +210,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .completesWithoutChunks: "A bucket's entries enter the archive before their chunks."
         case .holdsNoWrites: "Leaders take writes while the uploader reads where their streams end."
         case .promotesBeforeMarker: "A new site reads the last batches first, and then stores its marker."
+        case .comparesNoHistories:
+            "Nodes do not hear each other's landmarks, so a snapshot can replace another history."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."
