@@ -63,12 +63,17 @@ def test_of_two_mappings_that_change_one_page_without_a_lock_one_gets_an_error(m
     paths = [mount / "one page" for mount in mounts]
     paths[0].write_bytes(bytes(4096))
     synced = []
-    with contextlib.suppress(OSError), paths[0].open("r+b") as own, paths[1].open("r+b") as other:
-        with mmap.mmap(own.fileno(), 0) as first, mmap.mmap(other.fileno(), 0) as second:
-            first[0] = second[1] = 1
-            for offset, mapping in enumerate([first, second]):
-                mapping.flush()
-                synced.append(offset)
+    with (
+        contextlib.suppress(OSError),
+        paths[0].open("r+b") as own,
+        paths[1].open("r+b") as other,
+        mmap.mmap(own.fileno(), 0) as first,
+        mmap.mmap(other.fileno(), 0) as second,
+    ):
+        first[0] = second[1] = 1
+        for offset, mapping in enumerate([first, second]):
+            mapping.flush()
+            synced.append(offset)
     assert synced == [0]
     assert [path.read_bytes()[:2] for path in paths] == [b"\1\0"] * 2
 
