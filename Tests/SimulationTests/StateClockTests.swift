@@ -38,6 +38,22 @@ import Testing
         #expect(clock.time == last)
     }
 
+    @Test func aLateBeatDoesNotSetAPeersClockBackButAStepDoes() {
+        let start = Nanoseconds.seconds(1_700_000_000)
+        var clock = PeerClock()
+        /// Returns by how many milliseconds the estimate is behind.
+        func hear(at milliseconds: UInt64, behind: UInt64) -> UInt64 {
+            let now = Instant(nanoseconds: .milliseconds(milliseconds))
+            clock.hear(WallTime(nanoseconds: start + .milliseconds(milliseconds - behind)), at: now)
+            return (start + now.nanoseconds - clock.reading(at: now)) / .milliseconds(1)
+        }
+        #expect(hear(at: 1000, behind: 0) == 0)
+        #expect(hear(at: 1100, behind: 40) == 1)
+        #expect(hear(at: 1200, behind: 0) == 0)
+        #expect(hear(at: 6000, behind: 40) == 40, "a small step is followed in the end")
+        #expect(hear(at: 6100, behind: 900) == 900)
+    }
+
     @Test func theFirstReadingOfAMajoritySetsTheTimeAtOnce() {
         let now = WallTime(nanoseconds: .seconds(1_700_000_000))
         var clock = StateClock()

@@ -92,8 +92,26 @@ struct StateClock {
 
 /// What a peer's beat says of its machine's wall clock.
 struct PeerClock {
-    var wall = WallTime(nanoseconds: 0)
-    var at = Instant(nanoseconds: 0)
+    /// A reading that is behind the earlier ones by less than this may only have been slow to arrive.
+    private static let longestDelay = Nanoseconds.milliseconds(250)
+    /// Such readings set the estimate back by at most one part of so many of the time that passes.
+    private static let slowing: UInt64 = 100
+
+    private var wall = WallTime(nanoseconds: 0)
+    private var at = Instant(nanoseconds: 0)
+
+    /// One late beat does not set the estimate back. Otherwise:
+    ///
+    /// 1. On a busy host, the peers' latest beats reach an idle leader 40 ms late.
+    /// 2. Its state's time falls back to theirs, so its next write gets a time from before that write was sent.
+    /// 3. A restore to a moment just before the write includes it.
+    mutating func hear(_ wall: WallTime, at instant: Instant) {
+        let expected = self.reading(at: instant)
+        let mayBeLate = wall.nanoseconds < expected && expected - wall.nanoseconds < Self.longestDelay
+        let slowed = expected - min(expected, (instant - self.at) / Self.slowing)
+        self.wall = mayBeLate ? WallTime(nanoseconds: max(wall.nanoseconds, slowed)) : wall
+        self.at = instant
+    }
 
     /// Its reading at `now`; 0 where it was not heard for long.
     func reading(at now: Instant) -> UInt64 {

@@ -124,8 +124,8 @@ package final class PeerWatch: CorePart {
         guard self.roster.peers[at].run == 0 || self.roster.peers[at].history.last == beat.run else { return }
         // A process beats before its core has read a clock.
         if beat.wall.nanoseconds > 0 {
-            self.roster.peers[at].clock = PeerClock(
-                wall: WallTime(nanoseconds: beat.wall.nanoseconds &+ beat.coreAge), at: instant)
+            self.roster.peers[at].clock.hear(
+                WallTime(nanoseconds: beat.wall.nanoseconds &+ beat.coreAge), at: instant)
         }
         self.roster.peers[at].lastGood = max(self.roster.peers[at].lastGood, instant)
         self.roster.peers[at].lastBeat = max(self.roster.peers[at].lastBeat, instant)
