@@ -61,6 +61,9 @@ extension NodeCore {
     /// Unlike `machine(of:)`, it does not schedule the group.
     package func inspectMachine(_ id: GroupID) -> (any StateMachine)? { self.table.groups[id]?.machine }
 
+    /// The snapshot that the journal names for a group that the catalog has not shown yet.
+    package func snapshotOfUnopened(_ id: GroupID) -> LogIndex? { self.table.recovered[id]?.snapshot?.index }
+
     /// How far the group's log is durable here.
     package func durableIndex(of id: GroupID) -> LogIndex? { self.table.groups[id]?.replica.persistedIndex }
 

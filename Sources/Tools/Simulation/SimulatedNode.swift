@@ -133,6 +133,8 @@ final class SimulatedNode {
     /// Blocks of its journal that are what rot made of them, until they are written again. They may lie where nothing
     /// reads them yet.
     var rottenBlocks: [RottenBlock] = []
+    /// Of the segments in which the last start found batches that rot had damaged.
+    var damagedGenerations: [UInt64] = []
     /// Snapshots that the journal may name and whose files are gone: older marks name them again, since rot took the newest
     /// mark; or they were put aside, as a majority has another state there.
     var goneSnapshots: [GroupID: LogIndex] = [:]

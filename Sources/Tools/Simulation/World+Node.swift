@@ -52,6 +52,7 @@ extension World {
             death: death, bug: self.options.bug)
         if let reason = found.lost { return try self.faults.journalRot.journalIsLost(node, reason) }
         guard let journal = opened else { return self.diesAtStart(node) }
+        self.faults.journalRot.noteDamagedSegments(node, found)
         self.faults.journalRot.noteGoneSnapshots(node, found, expected: journal.durable)
         node.expected = [journal.durable]
         node.journal = journal

@@ -82,7 +82,8 @@ final class SimulatedScrubber: WorldPart {
         switch rot {
         case .snapshot(let group, let index, _): try self.faults.snapshotRot.checkUnreadable(node, group, index)
         case .journal(let segment):
-            guard !self.faults.journalRot.rottenBlocks(of: node).contains(where: { $0.file == segment.file })
+            guard !self.faults.journalRot.rottenBlocks(of: node).contains(where: { $0.file == segment.file }),
+                !node.damagedGenerations.contains(segment.generation)
             else { return }
             throw Violation(
                 .journalReadable,

@@ -237,6 +237,14 @@ final class SegmentRot: WorldPart {
     /// What rot of the journal may do to a start.
     func mayBeDamaged(_ node: SimulatedNode) -> Bool { node.hasJournalRot || !self.rottenBlocks(of: node).isEmpty }
 
+    /// Rot can make a batch of another segment count as damaged: if a block of a torn batch is copied elsewhere, that batch
+    /// looks as if it had been written whole, and partly to the wrong place.
+    func noteDamagedSegments(_ node: SimulatedNode, _ found: RecoveredJournal) {
+        let files = found.damage.filter { $0.batch != 0 }.map(\.file)
+        let generations = found.segments.filter { files.contains($0.file) }.map(\.generation)
+        node.damagedGenerations = self.mayBeDamaged(node) ? generations : []
+    }
+
     /// A start read a damaged journal: the marks that it found may be older than those that were durable.
     func noteGoneSnapshots(_ node: SimulatedNode, _ found: RecoveredJournal, expected: DurableState) {
         // What was put aside is still gone.
@@ -256,7 +264,8 @@ final class SegmentRot: WorldPart {
     func forgetGoneSnapshots(of node: SimulatedNode) {
         guard !node.goneSnapshots.isEmpty, let core = node.core else { return }
         node.goneSnapshots = node.goneSnapshots.filter { group, index in
-            core.state.checkpoints.namedSnapshots.contains { $0.0 == group && $0.1.index == index }
+            let named = core.state.checkpoints.namedSnapshots.first { $0.group == group }?.mark.index
+            return named ?? core.snapshotOfUnopened(group) == index
                 && node.disk.file(SimulatedSnapshots.name(group, index)) == nil
         }
     }

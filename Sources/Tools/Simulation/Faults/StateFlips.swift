@@ -31,6 +31,7 @@ final class StateFlips: WorldPart {
         let kind = draw.below(5)
         // The same flip at two nodes would outvote a third, where only three count.
         let bit = draw.next() & ~7 | UInt64(node.index & 7)
+        let times = node.index + 1
         guard node.isAwake, self.faults.bound.isMinorityDamaged(with: node) else { return }
         let group: GroupID = kind == 4 ? .system : .default
         // A wrong leader would also answer the clients of nodes without a copy.
@@ -47,9 +48,9 @@ final class StateFlips: WorldPart {
                     && list.withUnsafeBytes {
                         (core.machine(of: .default) as? CacheMachine)?.rot($0, bit: bit) ?? false
                     }
-            case 1: misapply(CommandCoding.encode(.append, [list, Array("0;".utf8)]))
-            case 2: misapply(CommandCoding.encode(.incr, [Array("counter:0".utf8)]))
-            case 3: misapply(CommandCoding.encode(.set, [Array("nobody:0".utf8), Array("nothing".utf8)]))
+            case 1: misapply(CommandCoding.encode(.append, [list, Array(String(repeating: "0;", count: times).utf8)]))
+            case 2: misapply(CommandCoding.encode(.incrby, [Array("counter:0".utf8), Array("\(times)".utf8)]))
+            case 3: misapply(CommandCoding.encode(.set, [Array("nobody:0".utf8), Array("nothing \(times)".utf8)]))
             default: misapply(Self.madeUpIncident(bit))
             }
         guard isDone else { return }
