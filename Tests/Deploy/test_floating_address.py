@@ -257,8 +257,9 @@ def test_tickles_are_sent_only_by_the_holder_and_not_as_root():
 
     subprocess.run(["ip", "address", "add", "10.0.0.100", "dev", "switch"], check=True)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as sender:
-        status = Path(f"/proc/{sender.pid}/status")
-        eventually("no privilege", lambda: re.search(r"Uid:(\s65534){4}.*CapPrm:\s0+\n", status.read_text(), re.DOTALL))
+        threads = Path(f"/proc/{sender.pid}/task")
+        powerless = re.compile(r"Uid:(\s65534){4}.*CapPrm:\s0+\n", re.DOTALL)
+        eventually("no privilege", lambda: all(powerless.search(each.read_text()) for each in threads.glob("*/status")))
         _, warning = sender.communicate("10.0.0.100 7001 10.0.0.4 1\n10.0.0.9 7001 10.0.0.4 1\n\n")
     assert sender.returncode == 0 and "2 lines" in warning
 

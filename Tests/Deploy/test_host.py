@@ -22,7 +22,8 @@ def test_the_help_has_every_command_on_one_screen():
     text = output("--help")
     assert len(text.splitlines()) < 24 and max(map(len, text.splitlines())) <= 80
     commands = json.loads(output("--experimental-dump-help"))["command"]["subcommands"]
-    assert {each["commandName"] for each in commands} - set(text.split()) == {"help"}
+    # Only the package's own script runs `tickle`.
+    assert {each["commandName"] for each in commands} - set(text.split()) == {"help", "tickle"}
 
 
 def test_a_guess_destroys_nothing():

@@ -2,5 +2,8 @@ import KintsugiCommand
 
 @main
 struct Kintsugi {
-    static func main() async { await KintsugiCommand.start() }
+    static func main() async {
+        KintsugiCommand.startTicklerIfAsked()
+        await KintsugiCommand.start()
+    }
 }
