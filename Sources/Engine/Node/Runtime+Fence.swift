@@ -12,7 +12,7 @@ extension Runtime {
             "`kintsugi recover` has replaced this cluster: this node stops",
             metadata: ["peer": "\(node)", "recovery": "\(recovery)"])
         let notice = PeerMessage.history(HistoryMessage(.fenced(by: recovery)))
-        for peer in self.core.history.listeners { _ = self.transport.send(notice, to: peer) }
+        for peer in self.core.peerWatch.histories.listeners { _ = self.transport.send(notice, to: peer) }
         self.transport.flush()
         self.end(.fenced(by: recovery))
     }

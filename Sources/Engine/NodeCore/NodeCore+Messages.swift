@@ -5,10 +5,10 @@ package import Replication
 extension NodeCore {
     package func receive(_ message: PeerMessage, from member: MemberID) {
         guard let at = self.roster.place(ofPeer: member.node), self.roster.peers[at].member == member else { return }
-        if self.history.ignores(message, from: member) { return }
+        if self.peerWatch.histories.ignores(message, from: member) { return }
         self.roster.peers[at].lastGood = self.now
         self.peerWatch.noteAnswer(message, from: at)
-        if case .history(let message) = message { return self.history.receive(message, fromPeer: at) }
+        if case .history(let message) = message { return self.peerWatch.histories.receive(message, fromPeer: at) }
         if case .runs(let runs) = message { return self.proof.receiveRuns(runs, from: at) }
         if case .nodes(let register, let members, let index) = message {
             return self.follower.receiveNodes(register, system: members, index: index)
@@ -22,7 +22,7 @@ extension NodeCore {
             // A message is its sender's only if the connection says so too.
             guard message.from == member, message.to == self.configuration.me else { return }
             guard let group = self.table.wake(message.group) else { return self.follower.keepEarly(message) }
-            guard !self.history.landmarks.forbids(message, in: group) else { return }
+            guard !self.peerWatch.histories.landmarks.forbids(message, in: group) else { return }
             group.replica.receive(message, now: self.now, into: &group.effects)
         case .guest(let message):
             self.receiveGuestMessage(message, fromPeer: at)
@@ -134,7 +134,7 @@ extension NodeCore {
     package func peerConnected(_ member: MemberID, history: RunHistory, version: UInt16 = WireCodec.highestVersion) {
         guard let at = self.roster.peers.firstIndex(where: { $0.member.node == member.node }) else { return }
         let isSame = self.peerWatch.noteConnection(of: member, at: at, history: history, version: version)
-        self.history.greet(at, in: history.last)
+        self.peerWatch.histories.greet(at, in: history.last)
         self.table.tellNodes(to: member.node)
         self.proof.meet(at, with: history)
         self.bulk.reconnected(member.node)

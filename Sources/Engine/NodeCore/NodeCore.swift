@@ -15,7 +15,6 @@ package final class NodeCore: CorePart {
     package let book: IncidentBook
     let decisions: Decisions
     package let proof: DiskProof
-    package let history: HistoryJudge
     package let disks: DiskWatch
     package let memory: MemoryKeeper
     package let contents: ContentsWatch
@@ -48,7 +47,6 @@ package final class NodeCore: CorePart {
         self.book = IncidentBook(table)
         self.decisions = Decisions(table)
         self.proof = DiskProof(table)
-        self.history = HistoryJudge(table, book: self.book, proof: self.proof)
         self.disks = DiskWatch(table, journal: self.journal, book: self.book)
         self.memory = MemoryKeeper(table)
         self.contents = ContentsWatch(table, book: self.book, disks: self.disks)
@@ -88,7 +86,7 @@ package final class NodeCore: CorePart {
             eligibility: self.eligibility, bulk: self.bulk, containment: self.containment)
         self.reporter = IncidentReporter(table, book: self.book, service: service, scrub: self.state.scrub)
         self.peerWatch = PeerWatch(
-            table, decisions: self.decisions, proof: self.proof, disks: self.disks, bulk: self.bulk,
+            table, book: self.book, decisions: self.decisions, proof: self.proof, disks: self.disks, bulk: self.bulk,
             health: self.health, detector: detector)
         super.init(table)
         for group in recovered.values.sorted(by: { $0.group < $1.group }) where group.isDropped {
@@ -169,7 +167,7 @@ package final class NodeCore: CorePart {
         self.control.appointer.superviseRecords(isTick: true)
         self.eligibility.considerDetour()
         self.proof.superviseRollback()
-        self.history.tick()
+        self.peerWatch.histories.tick()
         self.control.recoverer.superviseRestoration()
         self.control.placer.considerPlacements()
         self.control.balancer.superviseBalance()
@@ -244,7 +242,7 @@ package final class NodeCore: CorePart {
         if group.crashGuard?.needsReadIndex == true { self.containment?.askForReadIndex(of: group) }
         group.replica.flush(now: self.now, into: &group.effects)
         self.drain(group)
-        self.history.landmarks.follow(group)
+        self.peerWatch.histories.landmarks.follow(group)
         let applied = group.appliedIndex
         self.apply(group)
         // The leader may have to evict now, or have room for the writes that it held back.
@@ -268,7 +266,7 @@ package final class NodeCore: CorePart {
         for message in group.effects.sendNow { self.effects.messages.append((message.to.node, .replica(message))) }
         group.effects.sendNow.empty()
         for answer in group.effects.reads where !self.confirmer.takeAnswer(answer.ticket, answer.index) {
-            if self.history.takeAnswer(answer.ticket) { continue }
+            if self.peerWatch.histories.takeAnswer(answer.ticket) { continue }
             group.reads.answer(answer.ticket, answer.index)
             group.crashGuard?.answered(answer.ticket, with: LogPosition(term: group.replica.term, index: answer.index))
         }
@@ -278,7 +276,7 @@ package final class NodeCore: CorePart {
         }
         group.effects.failedReads.empty()
         for (index, member) in group.effects.divergences {
-            self.history.foundContradiction(in: group, at: index, with: member)
+            self.peerWatch.histories.foundContradiction(in: group, at: index, with: member)
         }
         group.effects.divergences.empty()
         if group.holes != nil { self.state.holes.followHoleRepair(of: group) }

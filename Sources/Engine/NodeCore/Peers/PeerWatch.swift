@@ -7,6 +7,7 @@ package final class PeerWatch: CorePart {
     private static let patienceForStrangers = Nanoseconds.seconds(1)
 
     let clocks: ClockKeeper
+    package let histories: HistoryJudge
     private let decisions: Decisions
     private let proof: DiskProof
     private let disks: DiskWatch
@@ -16,12 +17,13 @@ package final class PeerWatch: CorePart {
     private var answersJudgedAt: Instant
 
     init(
-        _ table: GroupTable, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
+        _ table: GroupTable, book: IncidentBook, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
         bulk: BulkTraffic, health: HealthSurvey, detector: FailureDetector
     ) {
         (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
         (self.bulk, self.health) = (bulk, health)
         self.clocks = ClockKeeper(table)
+        self.histories = HistoryJudge(table, book: book, proof: proof)
         self.detector = detector
         self.answersJudgedAt = table.now
         super.init(table)
