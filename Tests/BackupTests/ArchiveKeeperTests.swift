@@ -56,13 +56,23 @@ struct ArchiveKeeperTests {
 
     enum Change: CaseIterable { case nothing, leader, schedule }
 
-    @Test(arguments: Change.allCases) func aTestCountsOnlyIfNothingHasChangedMeanwhile(change: Change) {
+    private func makeTestDue(targetID: String?) {
+        self.cluster.status.target_id = targetID
         self.cluster.status.archive = ArchiveStatus(node: 1)
         self.cluster.status.archive?.spaces = [
             .init(name: "shop", state: .archiving, periods: [.init(from_ms: 1, until_ms: 2)])
         ]
         self.cluster.sleep(.seconds(60))
         self.cluster.publish()
+    }
+
+    @Test func aTargetThatWasNotRecognizedIsNotTested() {
+        self.makeTestDue(targetID: nil)
+        self.run({ #expect(self.threads("archive test").isEmpty) })
+    }
+
+    @Test(arguments: Change.allCases) func aTestCountsOnlyIfNothingHasChangedMeanwhile(change: Change) {
+        self.makeTestDue(targetID: "e70cdaee2349879b")
         self.run(
             { #expect(self.threads("archive test").count == 1) },
             { if change == .leader { self.cluster.publish(.follower, term: 2) } },

@@ -17,7 +17,8 @@ import Testing
             var certificate = NodeStatus.Certificate(expires: "2030-01-01T00:00:00Z", is_due: false)
             certificate.is_required = true
             certificate.authority = AuthorityInfo(fingerprint: "AA", expires: "2036-01-01T00:00:00Z")
-            let status = NodeStatus(id: node.id, state: .up, groups: [], certificate: certificate)
+            var status = NodeStatus(id: node.id, state: .up, groups: [], certificate: certificate)
+            status.peers = nodes.filter { $0.id != node.id }.map { .init(id: $0.id, redis: "", up: true) }
             var report = NodeReport(
                 cluster: "c", status: status, nodes: nodes, spaces: [], scrub: ScrubStatus(id: node.id, state: .off))
             report.resources.disk_free_bytes = 1000

@@ -53,9 +53,10 @@ struct ReplacedPageTests {
     @Test func aPageThatWasReadAgainIsTaken() throws {
         try self.a.writeBack([1, 0], at: Self.page)
         try self.a.sync()
-        _ = try self.b.read()
-        try self.b.writeBack([1, 2], at: Self.page)
-        try self.b.sync()
+        let again = try OpenFile("f", in: self.b.kernel)
+        #expect(try again.read()[Self.page] == 1)
+        try again.writeBack([1, 2], at: Self.page)
+        try again.sync()
         #expect(try self.lastPage() == [1, 2])
     }
 

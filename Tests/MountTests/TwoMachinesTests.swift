@@ -77,7 +77,9 @@ struct TwoMachinesTests {
     }
 
     @Test func mappingsWithoutLocksClaimNothing() throws {
-        for (turn, file) in [self.a, self.b, self.a].enumerated() {
+        for (turn, kernel) in [self.a.kernel, self.b.kernel, self.a.kernel].enumerated() {
+            let file = try OpenFile("f", in: kernel)
+            _ = try file.read()
             try file.writeBack([UInt8(turn), 0])
             try file.sync()
         }
@@ -88,6 +90,8 @@ struct TwoMachinesTests {
     @Test func mappingsTakeTurnsUnderALock() throws {
         for (turn, file) in [self.a, self.b, self.a, self.b].enumerated() {
             try file.lock(F_WRLCK)
+            // The lock has dropped the kernel's page, so the program's first access reads it.
+            _ = try file.read()
             try file.writeBack([UInt8(turn), 0])
             try file.lock(F_UNLCK)
         }

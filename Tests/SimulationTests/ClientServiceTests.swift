@@ -70,7 +70,8 @@ import Testing
             var frame: [UInt8] = []
             WireCodec.encode(message, into: &frame)
             let key = HashKey(ClusterID(high: 1, low: 2))
-            #expect(try frame.withUnsafeBytes { try WireCodec.decode($0, key: key) } == message)
+            let afterLength = Array(frame.dropFirst(4))
+            #expect(try afterLength.withUnsafeBytes { try WireCodec.decode($0, key: key) } == message)
         }
     }
 }
