@@ -52,7 +52,7 @@ def test_the_node_is_confined_and_is_restarted_after_a_crash(guest):
     status = dict(line.split(":", 1) for line in guest.succeed(f"cat /proc/{node}/status").splitlines())
     assert status["Uid"].split() == [guest.succeed("id -u kintsugi")] * 4
     assert [int(status[name], 16) for name in ["CapEff", "CapBnd", "NoNewPrivs", "Seccomp"]] == [0, 0, 1, 2]
-    for path in ["/usr/bin/kintsugi", "/etc/kintsugi/node.yaml"]:
+    for path in ["/usr/bin/intruder", "/etc/kintsugi/node.yaml"]:
         assert "Read-only" in guest.run(f"nsenter --target {node} --mount touch {path}").stderr
     guest.succeed("test -s /etc/kintsugi/served-*; kintsugi space create before-the-crash")
 
