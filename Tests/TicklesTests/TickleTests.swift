@@ -8,6 +8,16 @@ import Testing
         Tickle(line: Array(line.utf8)[...], from: HostAddress(server)!)
     }
 
+    @Test func aRoundHasALineForEachConnectionUpToTheLimit() throws {
+        let address = try #require(HostAddress("10.0.0.100"))
+        let lists = [8, 9].map { (host: UInt8) in
+            let connections = (1...40_000).map { ClientConnection(host: [10, 0, 0, host], port: $0, serverPort: 7001) }
+            return ClientList(address: address.bytes, connections: connections)
+        }
+        let lines = ClientWatch.lines(for: lists, from: address)
+        #expect(lines.count { $0 == UInt8(ascii: "\n") } == ClientList.maxConnections)
+    }
+
     @Test(arguments: [("10.0.0.100", "10.0.0.9", 20), ("fd00::100", "fd00::9", 40)])
     func itIsFourBareAcknowledgements(server: String, client: String, headerBytes: Int) throws {
         let line = "\(server) 7001 \(client) 43122"

@@ -61,16 +61,16 @@ package struct ClientWatch: Sendable {
             let fd = open(self.pipe, O_WRONLY | O_NONBLOCK | O_CLOEXEC)
             guard fd >= 0 else { return }
             defer { close(fd) }
-            Self.write(self.lines(for: lists), to: fd)
+            Self.write(Self.lines(for: lists, from: self.address), to: fd)
         }
         self.register.withLock { $0.finishRound(at: Instant(nanoseconds: monotonicNow())) }
     }
 
-    private func lines(for lists: [ClientList]) -> [UInt8] {
-        let connections = lists.lazy.flatMap(\.connections).prefix(ClientList.maxConnections)
+    static func lines(for lists: [ClientList], from address: HostAddress) -> [UInt8] {
+        let connections = lists.flatMap(\.connections).prefix(ClientList.maxConnections)
         var text: [UInt8] = []
         for connection in connections {
-            guard let tickle = Tickle(connection, from: self.address) else { continue }
+            guard let tickle = Tickle(connection, from: address) else { continue }
             text.append(contentsOf: tickle.line.utf8)
             text.append(UInt8(ascii: "\n"))
         }
