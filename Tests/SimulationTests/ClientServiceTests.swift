@@ -62,6 +62,16 @@ import Testing
         #expect(self.run(seconds: 3, refusingAt: 1) == [1])
     }
 
+    @Test func aClientThatBacksOffIsStillSeenToBeRefused() {
+        for _ in 0..<2 {
+            self.cluster.cores[1]!.desk.service.refusedConnection(over: "Redis")
+            self.cluster.run(.seconds(5))
+        }
+        #expect(self.hardships == [.connections("Redis")])
+        self.cluster.run(.seconds(6))
+        #expect(self.hardships == [])
+    }
+
     @Test func offersAndSightingsSurviveTheWire() throws {
         var offer = ServiceOffer()
         (offer.hasBadDisk, offer.unserved) = (true, [.default, GroupID(rawValue: 77)])

@@ -8,13 +8,20 @@ package enum Hardship: Hashable, Comparable, Sendable {
     case limit(GroupID)
     /// The port of this protocol has too many connections.
     case connections(String)
+
+    /// Clients pause before they try again, so only a longer calm ends it. A lack of service can move the floating
+    /// address, so two short failovers must not add up to one.
+    fileprivate var calm: Nanoseconds {
+        switch self {
+        case .noService: .seconds(2)
+        case .limit, .connections: .seconds(10)
+        }
+    }
 }
 
 /// Tells the hardships that go on from those of a moment.
 struct Hardships {
     private static let patience = Nanoseconds.seconds(3)
-    /// Clients pause before they try again, so only a longer calm ends a hardship.
-    private static let calm = Nanoseconds.seconds(2)
 
     private var spans: [Hardship: (first: Instant, last: Instant)] = [:]
 
@@ -28,6 +35,6 @@ struct Hardships {
     mutating func end(_ hardship: Hardship) { self.spans[hardship] = nil }
 
     mutating func forgetCalmed(now: Instant) {
-        if !self.spans.isEmpty { self.spans = self.spans.filter { now - $0.value.last <= Self.calm } }
+        if !self.spans.isEmpty { self.spans = self.spans.filter { now - $0.value.last <= $0.key.calm } }
     }
 }
