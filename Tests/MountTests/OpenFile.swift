@@ -46,8 +46,12 @@ struct OpenFile {
             FUSE_FSYNC, self.node, [UInt8](value: fuse_fsync_in(fh: self.handle, fsync_flags: 0, padding: 0)))
     }
 
-    func lock(_ type: Int32, _ range: ClosedRange<UInt64> = 0...99, isFlock: Bool = false, waits: Bool = false) throws {
+    func lock(
+        _ type: Int32, _ range: ClosedRange<UInt64> = 0...99, isFlock: Bool = false, waits: Bool = false,
+        owner: UInt64 = 0
+    ) throws {
         var head = fuse_lk_in()
+        head.owner = owner
         (head.fh, head.lk_flags) = (self.handle, isFlock ? UInt32(FUSE_LK_FLOCK) : 0)
         head.lk = fuse_file_lock(start: range.lowerBound, end: range.upperBound, type: UInt32(type), pid: 1)
         _ = try self.kernel.call(waits ? FUSE_SETLKW : FUSE_SETLK, self.node, [UInt8](value: head))

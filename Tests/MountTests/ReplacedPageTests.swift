@@ -41,6 +41,18 @@ struct ReplacedPageTests {
         #expect(try self.lastPage() == [1, 0])
     }
 
+    @Test func aRefusedPageCostsNoOtherPage() throws {
+        try self.a.writeBack([1, 0], at: Self.page)
+        try self.a.sync()
+        try self.b.writeBack([UInt8](repeating: 2, count: Self.page) + [0, 2])
+        #expect(throws: PosixError(EIO)) { try self.b.sync() }
+        #expect(try Kernel(self.store).contents("f") == [UInt8](repeating: 2, count: Self.page) + [1, 0])
+
+        try self.b.writeBack([UInt8](repeating: 3, count: Self.page) + [0, 3])
+        #expect(throws: PosixError(EIO)) { try self.b.sync() }
+        #expect(try Kernel(self.store).contents("f") == [UInt8](repeating: 3, count: Self.page) + [1, 0])
+    }
+
     @Test func separatePagesAreAllKept() throws {
         for turn: UInt8 in 1...3 {
             try self.a.writeBack([UInt8](repeating: turn, count: Self.page))

@@ -76,6 +76,38 @@ struct TwoMachinesTests {
         #expect(try self.b.kernel.clock.now > 0 && self.stored() == [1, 2])
     }
 
+    /// Leaves the file marked as shared memory, and closed on A.
+    private func useAsSharedMemoryOnA() throws {
+        try self.a.lock(F_RDLCK)
+        try self.a.writeBack([1, 0])
+        try self.a.close()
+    }
+
+    @Test func aLockOnSharedMemoryClaimsItBeforeAnyPageIsWritten() throws {
+        try self.useAsSharedMemoryOnA()
+        try self.b.lock(F_RDLCK)
+        let again = try OpenFile("f", in: self.a.kernel)
+        #expect(throws: PosixError(EBUSY)) { try again.lock(F_RDLCK) }
+    }
+
+    @Test func theFilesBesideSharedMemoryChangeHandsWithIt() throws {
+        try self.a.kernel.put("log", [1])
+        let (written, read) = (try OpenFile("log", in: self.a.kernel), try OpenFile("log", in: self.b.kernel))
+        #expect(try read.read() == [1])
+        try written.write([2])
+        try self.useAsSharedMemoryOnA()
+        try self.b.lock(F_RDLCK)
+        #expect(try read.read() == [2])
+    }
+
+    @Test func aPageUnderAnotherProgramsExclusiveLockClaimsNothing() throws {
+        try self.a.lock(F_WRLCK, 0...9, owner: 1)
+        try self.a.lock(F_WRLCK, 10...19, owner: 2)
+        self.a.kernel.dirtyFirstPage = { [a] in try? a.writeBack([1, 0]) }
+        try self.a.lock(F_UNLCK, 10...19, owner: 2)
+        try self.b.lock(F_WRLCK, 10...19)
+    }
+
     @Test func mappingsWithoutLocksClaimNothing() throws {
         for (turn, kernel) in [self.a.kernel, self.b.kernel, self.a.kernel].enumerated() {
             let file = try OpenFile("f", in: kernel)

@@ -162,6 +162,15 @@ struct FileImage {
         }
     }
 
+    /// Forgets what was written in `range`.
+    mutating func giveUp(_ range: Range<UInt64>, objectSize: UInt64) {
+        let written = range.clamped(to: 0..<self.size)
+        let stored = written.clamped(to: 0..<min(objectSize, self.truncatedTo ?? .max))
+        self.put(Piece(source: .hole, offset: 0, length: UInt64(written.count), start: written.lowerBound))
+        self.put(
+            Piece(source: .object, offset: stored.lowerBound, length: UInt64(stored.count), start: stored.lowerBound))
+    }
+
     mutating func erase(_ range: Range<UInt64>) {
         let end = min(range.upperBound, self.size)
         guard range.lowerBound < end else { return }

@@ -6,15 +6,17 @@ import Replication
 /// An open file, for one opener.
 final class FileHandle: Sendable {
     let ahead = ReadAhead()
-    /// The node's count when the file was opened.
+    /// The node's counts when the file was opened.
     let losses: Int
+    let refusals: Int
     let isWriter: Bool
     let writesPages: Bool
     let isDirect: Bool
     let isSynchronous: Bool
 
-    init(losses: Int, isWriter: Bool, writesPages: Bool, isDirect: Bool, isSynchronous: Bool) {
+    init(losses: Int, refusals: Int, isWriter: Bool, writesPages: Bool, isDirect: Bool, isSynchronous: Bool) {
         self.losses = losses
+        self.refusals = refusals
         self.isWriter = isWriter
         self.writesPages = writesPages
         self.isDirect = isDirect

@@ -99,7 +99,8 @@ extension MountedSpace {
         let isMappable = Int32(bitPattern: flags) & O_ACCMODE == O_RDWR
         let hasUnseenPages = isMappable && self.beginSeeingPages(of: node, id)
         let handle = FileHandle(
-            losses: node.losses, isWriter: isWriter, writesPages: writesPages, isDirect: isDirect,
+            losses: node.losses, refusals: node.refusals, isWriter: isWriter, writesPages: writesPages,
+            isDirect: isDirect,
             isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0)
         return fuse_open_out(
             fh: self.handles.add(handle),
@@ -186,6 +187,8 @@ extension MountedSpace {
     func sync(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: owners) }
         try self.checkNothingLost(of: node, since: handle)
+        let refusals = node.lock.withLock { node.refusals }
+        guard try self.handles.file(handle).refusals == refusals else { throw PosixError(EIO) }
     }
 
     func syncIfSynchronous(_ node: Node, _ handle: UInt64) throws(PosixError) {
@@ -205,6 +208,7 @@ extension MountedSpace {
             inodes[id]?.openCount -= 1
             if closed?.writesPages == true { inodes[id]?.pageWriters -= 1 }
         }
+        self.commitNeighbors(of: node)
         node.lock.withLock {
             var owners = node.lockHandles.filter { $0.value == handle }.map(\.key)
             if self.hasClaim(on: node), !self.mayBeMapped(node) { owners.append(SharedMapping.claim.owner) }

@@ -44,9 +44,13 @@ extension MountedSpace {
                 pause = min(2 * pause, Self.pauses.upperBound)
             } while try self.conflict(with: lock, on: node) != nil
         }
-        for id in self.kernel.with({ $0.openIDs(of: node) }) {
-            try self.withLocked(node) { self.prepareSize(of: node, id) }
-        }
+    }
+
+    /// Gives the reply once all of the kernel's open inodes have the file as the node has it now.
+    func refreshingOpenInodes(of node: Node, then reply: FuseReply) throws(PosixError) -> FuseReply {
+        let ids = self.kernel.with { $0.openIDs(of: node) }
+        for id in ids { try self.withLocked(node) { self.prepareSize(of: node, id) } }
+        return ids.reduce(reply) { self.refreshingPages(of: node, $1, then: $0) }
     }
 
     private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {
@@ -68,10 +72,10 @@ extension MountedSpace {
 
     /// Gives back a lock that was just granted, if another machine uses the file as shared memory or may do so.
     private func isRefused(_ lock: FileLock, on node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
-        let isMapped = try? self.isMappedElsewhere(node, file)
-        guard isMapped != false else { return false }
+        let isAdmitted = try? self.admitLock(on: node, file)
+        guard isAdmitted != true else { return false }
         try self.keeper.unlock(FileLock(lock.owner, .unlocked, lock.range), on: node.number)
-        guard isMapped != nil else { throw PosixError(EIO) }
+        guard isAdmitted != nil else { throw PosixError(EIO) }
         self.report("cannot lock \(self.path(of: node)): another machine uses it as shared memory")
         return true
     }
@@ -84,9 +88,8 @@ extension MountedSpace {
                     return .done
                 }
                 try self.acquire(lock, on: node, by: handle, waits: waits, isInterrupted: isInterrupted)
+                return try self.refreshingOpenInodes(of: node, then: self.refreshingNeighbors(of: node, then: .done))
             } catch { return Self.failure(error) }
-            let ids = self.kernel.with { $0.openIDs(of: node) }
-            return ids.reduce(FuseReply.done) { self.refreshingPages(of: node, $1, then: $0) }
         }
     }
 

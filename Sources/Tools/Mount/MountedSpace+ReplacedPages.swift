@@ -49,12 +49,12 @@ extension MountedSpace {
         }
     }
 
-    /// Commits a patch that has pages of a mapping, or discards it if another client has changed one of them.
+    /// Commits a patch that has pages of a mapping, without those that another client has changed.
     func commitReplacedPages(of node: Node) throws(PosixError) {
         var comparedBytes: UInt64 = 0
         for attempt in 0..<Self.mostAttempts {
             do throws(PosixError) {
-                guard try self.hasOriginals(node, counting: &comparedBytes) else { break }
+                self.refuse(pagesAt: try self.contestedPages(of: node, counting: &comparedBytes), of: node)
                 let isConditional = attempt < Self.maxConditionalCommits && comparedBytes < Self.maxComparedBytes
                 return try self.sendPatch(of: node, ifVersion: isConditional ? node.file?.number : nil)
             } catch {
@@ -62,37 +62,48 @@ extension MountedSpace {
                 try self.refresh(node)
             }
         }
-        self.report("changes to a mapping of \(self.path(of: node)) are refused: another machine has changed that page")
-        self.discard(node, PosixError(EIO))
         throw PosixError(EIO)
     }
 
-    /// Reads the replaced pages that others may have changed, and compares them with their originals.
-    private func hasOriginals(_ node: Node, counting comparedBytes: inout UInt64) throws(PosixError) -> Bool {
+    private func refuse(pagesAt starts: [UInt64], of node: Node) {
+        guard !starts.isEmpty else { return }
+        for start in starts {
+            guard let page = node.replacedPages.removeValue(forKey: start) else { continue }
+            node.image?.giveUp(start..<start + page.length, objectSize: node.file?.size ?? 0)
+        }
+        node.refusals += 1
+        self.noteForeignChange(of: node)
+        self.report("pages of a mapping of \(self.path(of: node)) are refused: another machine has changed them")
+    }
+
+    /// Reads the replaced pages that others may have changed, and returns where those begin that differ from their originals.
+    private func contestedPages(of node: Node, counting comparedBytes: inout UInt64) throws(PosixError) -> [UInt64] {
         let changes = UInt32(truncatingIfNeeded: node.foreignChanges)
         var doubtful = RangeSet<UInt64>()
         for (start, page) in node.replacedPages where page.original.changes != changes {
             doubtful.insert(contentsOf: start..<start + page.length)
         }
+        var contested: [UInt64] = []
         for run in doubtful.ranges {
             for start in stride(from: run.lowerBound, to: run.upperBound, by: Self.partBytes) {
                 let range = start..<min(run.upperBound, start + UInt64(Self.partBytes))
-                guard try self.hasOriginals(node, in: range) else { return false }
+                contested += try self.contestedPages(of: node, in: range)
                 comparedBytes += UInt64(range.count)
             }
         }
-        return true
+        return contested
     }
 
-    private func hasOriginals(_ node: Node, in range: Range<UInt64>) throws(PosixError) -> Bool {
+    private func contestedPages(of node: Node, in range: Range<UInt64>) throws(PosixError) -> [UInt64] {
         var stored: [UInt8] = []
         for piece in FileImage(objectSize: node.file?.size ?? 0).pieces(in: range) {
             stored += try self.fetch(piece, node.file, of: node)
         }
         stored += repeatElement(0, count: range.count - stored.count)
-        return SeenPages.parts(of: range).allSatisfy { part in
+        let changed = SeenPages.parts(of: range).filter { part in
             let bytes = stored[Int(part.lowerBound - range.lowerBound)..<Int(part.upperBound - range.lowerBound)]
-            return bytes.withUnsafeBytes(SeenPages.checksum) == node.replacedPages[part.lowerBound]?.original.checksum
+            return bytes.withUnsafeBytes(SeenPages.checksum) != node.replacedPages[part.lowerBound]?.original.checksum
         }
+        return changed.map(\.lowerBound)
     }
 }

@@ -14,28 +14,29 @@ extension MountedSpace {
     func admitMappedWrite(to node: Node) throws(PosixError) {
         let lease = self.keeper.lease
         guard lease.keepsLocks == true, !lease.owners(of: node.number).isEmpty, !self.hasClaim(on: node) else { return }
-        let isProtected = lease.hasExclusiveLock(on: node.number) && node.mapping.runningProbes == 0
+        let isProtected = lease.exclusiveOwners(of: node.number).contains { !node.mapping.probedOwners.contains($0) }
         guard !isProtected, try !self.claim(node) else { return }
-        if try self.awaitEndOfClaim(on: node), try self.claim(node) { return }
         self.report(
             "changes to a mapping of \(self.path(of: node)) are refused: another machine uses it as shared memory")
         throw PosixError(EIO)
     }
 
-    private func claim(_ node: Node) throws(PosixError) -> Bool {
-        try self.keeper.lock(SharedMapping.claim, on: self.address(of: node)) != nil
-    }
-
     /// The kernel tells a mount of the last `close` only after that call has returned. So a program that has just ended on
-    /// another machine can have its claim for a moment longer.
+    /// another machine can have its claim for a moment longer, and that is waited for.
     ///
-    /// - Returns: whether the claim has ended.
-    private func awaitEndOfClaim(on node: Node) throws(PosixError) -> Bool {
+    /// - Returns: false if another machine keeps the claim.
+    private func claim(_ node: Node) throws(PosixError) -> Bool {
+        func attempt() throws(PosixError) -> Bool {
+            try self.keeper.lock(SharedMapping.claim, on: self.address(of: node)) != nil
+        }
+        if try attempt() { return true }
         guard node.mapping.beginWait(at: self.clock.uptime()) else { return false }
         let deadline = self.clock.uptime() + Self.patienceForClaim
         while self.clock.uptime() < deadline {
             self.clock.sleep(.milliseconds(20))
-            if try self.conflict(with: SharedMapping.claim, on: node) == nil { return true }
+            guard try self.conflict(with: SharedMapping.claim, on: node) == nil, try attempt() else { continue }
+            node.mapping.forgetWait()
+            return true
         }
         return false
     }
@@ -46,18 +47,61 @@ extension MountedSpace {
 
     func mayBeMapped(_ node: Node) -> Bool { !self.kernel.with { $0.pageWriters(of: node) }.isEmpty }
 
-    /// Whether a lock that was just granted would let a program rely on memory that it does not share; with the node's lock.
+    /// A lock on a file that has been used as shared memory needs the claim; with the node's lock. Otherwise:
     ///
     /// 1. SQLite on mount A keeps the index of its write-ahead log in a mapped file.
     /// 2. SQLite on B maps that file and takes its write lock, but finds an old index.
     /// 3. It writes over A's commits in the log, by ordinary writes.
-    func isMappedElsewhere(_ node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
-        guard SharedMapping.isMarked(file), self.mayBeMapped(node) else { return false }
-        guard try self.conflict(with: SharedMapping.claim, on: node) != nil else { return false }
-        guard try self.awaitEndOfClaim(on: node) else { return true }
+    ///
+    /// - Returns: false if another machine has the claim.
+    func admitLock(on node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
+        guard SharedMapping.isMarked(file), self.mayBeMapped(node), !self.hasClaim(on: node) else { return true }
+        guard try self.claim(node) else { return false }
+        node.mapping.hasStaleNeighbors = true
         try self.refresh(node)
-        return false
+        return true
     }
+
+    // MARK: Changing hands
+
+    /// The other open files of its directory. Shared memory protects those too, as it does a database and its log, but
+    /// no lock on them tells the mount when to commit them or to drop their pages.
+    private func neighbors(of node: Node) -> [Node] {
+        guard let parent = self.tree.place(of: node)?.parent else { return [] }
+        return self.tree.openNodes.filter { $0 !== node && self.tree.place(of: $0)?.parent === parent }
+    }
+
+    /// Before a close that can end the claim; without any node's lock. A failure is reported to those who sync that file.
+    func commitNeighbors(of node: Node) {
+        guard self.hasClaim(on: node) else { return }
+        for neighbor in self.neighbors(of: node) {
+            try? neighbor.lock.withLock { () throws(PosixError) in try self.commit(neighbor) }
+        }
+    }
+
+    /// Gives the reply to a lock, once the kernel has the neighbors as the claim's last holder has left them.
+    func refreshingNeighbors(of node: Node, then reply: FuseReply) throws(PosixError) -> FuseReply {
+        guard node.lock.withLock({ node.mapping.hasStaleNeighbors }),
+            let id = self.kernel.with({ $0.openIDs(of: node) }).first
+        else { return reply }
+        // This notice comes last. Until then, other programs' locks refresh the neighbors too.
+        var first = FuseReply.after(.attributes(node: id)) {
+            node.lock.withLock { node.mapping.hasStaleNeighbors = false }
+            return reply
+        }
+        for neighbor in self.neighbors(of: node) {
+            do throws(PosixError) {
+                try self.withLocked(neighbor) { () throws(PosixError) in try self.refresh(neighbor) }
+            } catch {
+                // It has been closed and deleted meanwhile.
+                guard error.code == ESTALE else { throw error }
+            }
+            first = try self.refreshingOpenInodes(of: neighbor, then: first)
+        }
+        return first
+    }
+
+    // MARK: Finding mappings
 
     /// Before a program gives up an exclusive lock, the kernel writes back the file's first page if a mapping has changed it.
     /// That is where shared memory has its header. So the file is claimed before another machine can get the lock.
@@ -66,10 +110,11 @@ extension MountedSpace {
     func probingMappings(of node: Node, before lock: FileLock, then reply: FuseReply) -> FuseReply? {
         let writers = self.kernel.with { $0.pageWriters(of: node) }
         guard let id = writers.last, lock.mode != .exclusive, !self.hasClaim(on: node),
-            self.keeper.lease.hasExclusiveLock(on: node.number), node.lock.withLock({ node.mapping.beginProbe() })
+            self.keeper.lease.exclusiveOwners(of: node.number).contains(lock.owner),
+            node.lock.withLock({ node.mapping.beginProbe(for: lock.owner) })
         else { return nil }
         return .after(.firstPage(node: id)) {
-            node.lock.withLock { node.mapping.endProbe() }
+            node.lock.withLock { node.mapping.endProbe(for: lock.owner) }
             return reply
         }
     }

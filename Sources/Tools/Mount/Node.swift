@@ -41,6 +41,8 @@ final class Node: @unchecked Sendable {
     var fence: UInt64?
     /// How often written data was discarded. Descriptors from before that can neither write nor sync.
     var losses = 0
+    /// How often pages of a mapping were refused. Descriptors from before that can go on writing, but their syncs fail.
+    var refusals = 0
     var dirtyRounds = 0
     /// The descriptor through which each owner last asked for a lock.
     var lockHandles: [FileLock.Owner: UInt64] = [:]

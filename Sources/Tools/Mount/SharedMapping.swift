@@ -14,8 +14,10 @@ struct SharedMapping {
 
     private var probes = 0
     private var nextWait: Nanoseconds = 0
-    /// The kernel is being made to write back what a program has left in a mapping under a lock.
-    private(set) var runningProbes = 0
+    /// The kernel is being made to write back what these have left in a mapping under their locks.
+    private(set) var probedOwners: [FileLock.Owner] = []
+    /// The claim has come from another machine, and the kernel may still have old pages of the files beside this one.
+    var hasStaleNeighbors = false
 
     static func isMarked(_ file: FileDescription) -> Bool {
         file.metadata.split(separator: UInt8(ascii: "\n")).contains(Self.mark.encoded.dropLast())
@@ -31,13 +33,18 @@ struct SharedMapping {
         return true
     }
 
+    /// A wait that has ended well does not count against the next.
+    mutating func forgetWait() { self.nextWait = 0 }
+
     /// - Returns: false if the file has had all its probes.
-    mutating func beginProbe() -> Bool {
+    mutating func beginProbe(for owner: FileLock.Owner) -> Bool {
         guard self.probes < Self.maxProbes else { return false }
         self.probes += 1
-        self.runningProbes += 1
+        self.probedOwners.append(owner)
         return true
     }
 
-    mutating func endProbe() { self.runningProbes -= 1 }
+    mutating func endProbe(for owner: FileLock.Owner) {
+        if let at = self.probedOwners.firstIndex(of: owner) { self.probedOwners.remove(at: at) }
+    }
 }

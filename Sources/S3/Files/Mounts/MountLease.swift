@@ -26,8 +26,8 @@ package struct MountLease: Sendable {
 
     package func owners(of inode: UInt64) -> [FileLock.Owner] { self.locks[inode]?.locks.map(\.owner) ?? [] }
 
-    package func hasExclusiveLock(on inode: UInt64) -> Bool {
-        self.locks[inode]?.locks.contains { $0.mode == .exclusive } ?? false
+    package func exclusiveOwners(of inode: UInt64) -> [FileLock.Owner] {
+        self.locks[inode]?.locks.filter { $0.mode == .exclusive }.map(\.owner) ?? []
     }
 
     /// Whether it is worth asking for this lease back, now that it has run out.
