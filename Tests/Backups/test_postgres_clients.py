@@ -56,6 +56,11 @@ def test_a_restore_does_not_give_back_the_right_to_create_roles(kintsugi, tmp_pa
     assert any("--no-allow-roles" in warning for warning in restored["warnings"])
     with connect(kintsugi, "second") as session, pytest.raises(psycopg.errors.InsufficientPrivilege):
         session.execute("create role intruder")
+    copied = kintsugi("backup", "restore", *target, "--space", "second", "--at", before, "--as", "second-old")
+    assert any("--no-allow-roles" in warning for warning in copied["warnings"])
+    with connect(kintsugi, "second-old") as session, pytest.raises(psycopg.errors.InsufficientPrivilege):
+        session.execute("create role intruder")
+    kintsugi("space", "drop", "second-old")
 
 
 def test_the_moment_of_a_base_is_not_taken_for_a_common_one(kintsugi, tmp_path, key):

@@ -136,7 +136,7 @@ package struct RestoreJob {
             }
         }
         switch step {
-        case .create: try SpaceReplacement(orders, by: restorer).create()
+        case .create: try SpaceReplacement(orders.map(restorer.withoutRevokedRoles), by: restorer).create()
         case .replace: try SpaceReplacement(orders.map(restorer.withoutRevokedRoles), by: restorer).run()
         case .fillDefault: try restorer.fillDefault(orders[0], replaces: self.replaces)
         case .merge: try restorer.merge(orders[0], overwrites: self.replaces)

@@ -209,13 +209,13 @@ final class SpaceRestorer {
             "\(name) does not answer, so it gets the S3 keys of the backup, including any that were revoked since")
     }
 
-    /// The right to create roles stays revoked, if the live space has lost it since the backup.
+    /// The right to create roles stays revoked, if the live space has lost it since the backup. That holds for a copy too.
     func withoutRevokedRoles(_ order: Order) throws -> Order {
         let (name, wanted) = (order.definition.name, order.definition.settings)
         let allowsRoles = wanted.allowsRoles ?? (wanted.postgresVersion ?? 0 >= Self.firstVersionAllowingRoles)
-        guard order.keepsCredentials, allowsRoles, try self.space(named: name)?.postgres?.allows_roles == false else {
-            return order
-        }
+        guard order.keepsCredentials, allowsRoles,
+            try self.space(named: order.source.space.definition.name)?.postgres?.allows_roles == false
+        else { return order }
         self.warn("\(name) keeps --no-allow-roles, although its writers could create roles at that time")
         var changed = order
         changed.definition.settings.allowsRoles = false
