@@ -108,6 +108,15 @@ def test_a_fenced_node_tells_its_peers(cluster):
             assert third.wait(TIMEOUT) == 73
 
 
+def test_a_rehearsals_directory_does_not_lead_to_the_node_that_has_its_port(cluster):
+    new = cluster.folder / "new"
+    assert run("recover", "--dir", new, "--survivors", cluster.data(1))[0] == 0
+    cluster.start(*NODES)
+    refused = kintsugi("space", "create", "mistake", "--dir", new)
+    assert refused.returncode == 69 and "another node" in refused.stderr
+    assert "mistake" not in kintsugi("space", "list", "--dir", cluster.data(1)).stdout
+
+
 def test_a_rehearsal_fences_nobody(cluster):
     with recovered(cluster, 1, "--accept-loss"), old_node(cluster, 2), old_node(cluster, 3):
         eventually("a call", lambda: "a peer is refused" in (cluster.folder / "new.log").read_text())

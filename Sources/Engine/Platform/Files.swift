@@ -63,6 +63,14 @@ package enum Files {
         return flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK
     }
 
+    /// Whether it is certain that no process does. A missing file has no lock, but one that cannot be opened may.
+    package static func isUnlocked(_ path: String) -> Bool {
+        let fd: Int32
+        do { fd = try Self.open(path, O_RDONLY) } catch { return error.code == ENOENT }
+        defer { close(fd) }
+        return flock(fd, LOCK_SH | LOCK_NB) == 0
+    }
+
     /// All of `bytes`, at `offset`.
     package static func write(_ fd: Int32, _ bytes: [UInt8], at offset: Int, path: String) throws(FileError) {
         try bytes.withUnsafeBufferPointer { bytes throws(FileError) in

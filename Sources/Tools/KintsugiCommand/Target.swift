@@ -55,12 +55,27 @@ struct Target: ParsableArguments {
             view.access.tls = tls
             view.access.local = nil
         }
-        if let other = self.nodeDirectory.flatMap(RunRecord.read)?.substitute(
-            for: view.addresses[0].address, as: view.access)
-        {
-            view.addresses = [(0, other)]
-        }
+        if let nodeDirectory { view.addresses = try Self.addresses(through: nodeDirectory, in: view) }
         return view
+    }
+
+    /// The directory's own node, or else another of its cluster. A rehearsal's directory has the ports of the node that it
+    /// was copied from, so whoever answers there may be production.
+    private static func addresses(through directory: String, in view: ClusterView) throws -> [(Int, HostPort)] {
+        let own = view.addresses[0].address
+        let answers = ClusterView.answers(own, as: Access(tls: view.access.tls, local: view.access.local))
+        let isStranger = answers && Files.isUnlocked(directory + "/LOCK") && Files.isUnlocked(directory)
+        if !answers || isStranger, let other = RunRecord.read(directory)?.answeringPeer(as: view.access) {
+            return [(0, other)]
+        }
+        guard !isStranger else {
+            throw CommandFailure(
+                code: 69,
+                message:
+                    "The node of \(directory) is not running, and another node answers at its address, \(own.text). To ask that one, use --connect."
+            )
+        }
+        return view.addresses
     }
 
     /// With which another command reaches the same cluster, quoted for a shell.

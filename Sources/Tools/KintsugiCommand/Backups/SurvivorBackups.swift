@@ -30,7 +30,7 @@ struct SurvivorBackups {
     func warnings(for survivors: [Survivor], of cluster: ClusterID) -> [String] {
         guard let schedule = self.status.schedule else { return [] }
         let notice =
-            "The schedule goes on in \(schedule.target), as a new history. If this is a rehearsal, end it with `kintsugi backup unschedule`."
+            "The schedule goes on in \(schedule.target), as a new history. If this is a rehearsal, end it with `kintsugi backup unschedule --dir` and the new directory, once its node runs."
         guard self.status.isContinuous else { return [notice] }
         do { return try [self.lead(over: survivors, of: cluster), notice].compactMap { $0 } } catch {
             return ["The archive may have later writes than the survivors, but cannot be read: \(error).", notice]

@@ -68,12 +68,9 @@ struct RunRecord: Codable, Equatable {
         for peer in report.status.peers ?? [] { self.peers[peer.id] = peer.redis.isEmpty ? known[peer.id] : peer.redis }
     }
 
-    /// Another node of the same cluster that answers, if this one does not.
-    func substitute(for own: HostPort, as access: Access) -> HostPort? {
-        guard !self.peers.isEmpty,
-            !ClusterView.answers(own, as: Access(tls: access.tls, local: access.local))
-        else { return nil }
-        return self.peers.values.sorted().compactMap { HostPort($0) }.first {
+    /// Another node of the same cluster that answers.
+    func answeringPeer(as access: Access) -> HostPort? {
+        self.peers.values.sorted().compactMap { HostPort($0) }.first {
             ClusterView.ask($0, .report, as: access, patience: 2000)?.decoded(NodeReport.self)?.cluster
                 == self.cluster
         }
