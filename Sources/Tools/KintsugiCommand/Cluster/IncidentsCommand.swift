@@ -44,9 +44,9 @@ struct IncidentsCommand: ParsableCommand {
     }
 
     /// What the node has said of a fault of PostgreSQL that lasts, such as how much room a copy needs. And what a gap or a
-    /// restore has cost, or what a node crashed on.
+    /// restore has cost, what a node crashed on, or where another history was set aside.
     private static func notes(on incident: LedgerEntry) -> [String] {
-        let hasStory = incident.isCaused(by: .archiveGap, .restored, .crashed, .halted)
+        let hasStory = incident.isCaused(by: .archiveGap, .restored, .crashed, .halted, .rolledBack)
         guard hasStory || incident.isCaused(by: .postgresFailed) && !incident.isClosed else { return [] }
         // The last ones repeat the failovers and the end.
         return (incident.actions ?? []).dropLast(incident.groups.count + (incident.isClosed ? 1 : 0)).map {

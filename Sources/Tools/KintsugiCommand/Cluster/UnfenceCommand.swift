@@ -7,7 +7,7 @@ struct UnfenceCommand: ParsableCommand {
         commandName: "unfence",
         abstract: "Let a node serve again that a mistaken recovery has fenced.",
         discussion: """
-            Stop the recovered cluster first, or both will take writes. Then run this on each fenced host, and start its node:
+            First stop the recovered cluster and disable its services, or both will take writes. Then run this on each fenced host, and start its node:
               kintsugi unfence
               systemctl start kintsugi
 
@@ -28,5 +28,8 @@ struct UnfenceCommand: ParsableCommand {
             throw CommandFailure(code: 73, message: "The fence cannot be lifted: \(error).")
         }
         print("The fence of recovery \(recovery) is lifted. Start the node.")
+        print(
+            "The recovered host is another cluster. Do not start it until it has rejoined: see \"A majority is lost\" in the manual."
+        )
     }
 }

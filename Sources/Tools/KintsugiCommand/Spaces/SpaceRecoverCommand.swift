@@ -126,7 +126,11 @@ extension SpaceCommand {
                         "Node \(self.from) has no copy, or one that is damaged or being read: see `kintsugi status`.\(advice)"
                 )
             }
-            if own.index == 0, !self.target.json { note("Warning: the replica on node \(self.from) is empty.") }
+            if own.index == 0, !self.target.json {
+                note(
+                    "Warning: the replica on node \(self.from) is empty. A lost-... folder in that node's data directory may have the space's data."
+                )
+            }
             return (copies.map(\.id), false)
         }
 
