@@ -5,6 +5,8 @@ import fcntl
 import mmap
 import os
 import sqlite3
+import subprocess
+import sys
 
 import pytest
 
@@ -89,6 +91,31 @@ def test_a_database_in_wal_mode_is_used_by_one_machine_at_a_time(mounts):
     with connect(there) as second:
         second.execute("insert into numbers values (3)")
         assert second.execute("select * from numbers").fetchall() == [(1,), (3,)]
+
+
+SHORT_SESSIONS = """
+import contextlib, sqlite3, sys, time
+for number in range(int(sys.argv[2]), 40, 2):
+    with contextlib.closing(sqlite3.connect(sys.argv[1], isolation_level=None)) as session:
+        with contextlib.suppress(sqlite3.OperationalError):
+            session.execute("insert into numbers values (?)", [number])
+            print(number)
+    time.sleep(0.05)
+"""
+
+
+def test_a_database_in_wal_mode_that_keeps_changing_hands_loses_no_commit(mounts):
+    paths = [mount / "handed.db" for mount in mounts]
+    with connect(paths[0]) as session:
+        session.execute("pragma journal_mode = wal")
+        session.execute("create table numbers (number)")
+    commands = [[sys.executable, "-c", SHORT_SESSIONS, path, str(first)] for first, path in enumerate(paths)]
+    writers = [subprocess.Popen(command, stdout=subprocess.PIPE) for command in commands]
+    acknowledged = {int(line) for writer in writers for line in writer.communicate()[0].split()}
+    with connect(paths[0]) as session:
+        stored = {number for (number,) in session.execute("select * from numbers")}
+    assert {number % 2 for number in acknowledged} == {0, 1}
+    assert acknowledged <= stored
 
 
 def test_a_database_in_rollback_mode_is_shared(mounts):
