@@ -47,6 +47,20 @@ struct TwoMachinesTests {
         #expect(try kernel.read(reader.node, reader.handle, 2, 10) == [1])
     }
 
+    @Test func anOpenDropsPagesWithHolesOnlyOnceTheirWriterHasGone() throws {
+        let (kernel, node) = (self.a.kernel, self.a.node)
+        func keepsPages() throws -> Bool {
+            let opened = try kernel.open(node, O_RDONLY)
+            try kernel.close(node, opened.fh)
+            return opened.open_flags & UInt32(FOPEN_KEEP_CACHE) != 0
+        }
+        try self.a.write([1], at: 1)
+        try self.a.sync()
+        #expect(try keepsPages())
+        try self.a.close()
+        #expect(try [keepsPages(), keepsPages()] == [false, true])
+    }
+
     @Test func readingOlderBytesCommitsNothing() throws {
         try self.a.append([1])
         #expect(try self.a.kernel.read(self.a.node, self.a.handle, 0, 2) == [0, 0])

@@ -87,8 +87,6 @@ extension MountedSpace {
 
     func finishCommit(of node: Node, as file: FileDescription) {
         self.changed(node, to: file)
-        if node.hasTornPages { node.cachedVersion = 0 }
-        node.hasTornPages = false
         self.forgetChanges(of: node)
         node.attributes = self.attributes(of: file, isDirectory: node.isDirectory)
         self.abortUploads(of: node)

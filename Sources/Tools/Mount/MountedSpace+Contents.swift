@@ -72,11 +72,12 @@ extension MountedSpace {
     /// The kernel keeps what it has in memory only where that is what the file holds now.
     private func opened(_ node: Node, _ id: UInt64, _ flags: UInt32, isWriter: Bool) -> fuse_open_out {
         let version = node.file?.number ?? 0
-        let isKept = node.cachedVersion == version
+        let isKept = node.cachedVersion == version && !self.shouldDropTornPages(of: node)
         if !isKept {
             // Else new contents come cut to the old length.
             self.notify(.attributes(node: id))
             node.cachedVersion = version
+            node.hasTornPages = false
         }
         node.openCount += 1
         self.tree.setOpen(true, node)
@@ -106,6 +107,15 @@ extension MountedSpace {
             fh: self.handles.add(handle),
             flags: (isKept && !hasUnseenPages ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0)
         )
+    }
+
+    /// Dropping them only makes reads faster, and is not safe while a program here may be writing:
+    ///
+    /// 1. The kernel changes part of a page that it has, and sends the write.
+    /// 2. An open drops that page, and a read of it overtakes the write.
+    /// 3. The kernel keeps the old bytes, so the writer reads them after its own `fsync`.
+    private func shouldDropTornPages(of node: Node) -> Bool {
+        node.hasTornPages && !node.isDirty && !self.mayBeMapped(node)
     }
 
     /// No notice keeps a reader that uses the kernel's cache safe from appends that pass it:
