@@ -124,6 +124,7 @@ struct TwoMachinesTests {
 
     @Test func mappingsWithoutLocksClaimNothing() throws {
         for (turn, kernel) in [self.a.kernel, self.b.kernel, self.a.kernel].enumerated() {
+            // A page that was not read again would undo the other machine's byte, and be refused.
             let file = try OpenFile("f", in: kernel)
             _ = try file.read()
             try file.writeBack([UInt8(turn), 0])

@@ -103,10 +103,10 @@ extension MountedSpace {
             losses: node.losses, refusals: node.refusals, isWriter: isWriter, writesPages: writesPages,
             isDirect: isDirect,
             isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0)
-        return fuse_open_out(
-            fh: self.handles.add(handle),
-            flags: (isKept && !hasUnseenPages ? UInt32(FOPEN_KEEP_CACHE) : 0) | (isDirect ? UInt32(FOPEN_DIRECT_IO) : 0)
-        )
+        var openFlags: UInt32 = 0
+        if isKept, !hasUnseenPages { openFlags |= UInt32(FOPEN_KEEP_CACHE) }
+        if isDirect { openFlags |= UInt32(FOPEN_DIRECT_IO) }
+        return fuse_open_out(fh: self.handles.add(handle), flags: openFlags)
     }
 
     /// Dropping them only makes reads faster, and is not safe while a program here may be writing:

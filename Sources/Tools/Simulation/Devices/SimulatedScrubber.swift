@@ -82,6 +82,7 @@ final class SimulatedScrubber: WorldPart {
         switch rot {
         case .snapshot(let group, let index, _): try self.faults.snapshotRot.checkUnreadable(node, group, index)
         case .journal(let segment):
+            // Rot in another segment can have made the last start take a torn batch of this one for a damaged one.
             guard !self.faults.journalRot.rottenBlocks(of: node).contains(where: { $0.file == segment.file }),
                 !node.damagedGenerations.contains(segment.generation)
             else { return }
