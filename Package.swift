@@ -53,7 +53,7 @@ let engine = folder(
     "Engine",
     [
         layer("Replication", collections),
-        layer("Formats", ["ByteText", "CKintsugi", "Replication"]),
+        layer("Formats", ["ByteText", "CKintsugi", "Replication"] + collections),
         layer("PageStore", ["Formats", "Replication"]),
         layer("Accounts", ["Digests"]),
         layer("Catalog", ["Accounts", "Replication"]),

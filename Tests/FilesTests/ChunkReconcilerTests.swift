@@ -22,15 +22,35 @@ private final class Rig: ChunkInventory {
     var freeBytes: Int?
     private(set) var transfers = 0
     private(set) var changes: UInt64 = 0
+    private var log = ChunkChangeLog()
+    /// The chunks that the state has told the reconciler of.
+    private(set) var chunksCompared = 0
 
     init() {
         for node in 1...2 { self.machine.claim(UInt32(node), run: 1) }
         self.machine.send(.place(self.view.voters, version: 1))
-        for number in UInt32(0)..<4 {
-            let chunk = Chunk(name: ChunkName(writer: 1, number: number), length: 1, check: .zero)
-            self.machine.send(
-                .write(.chunks([chunk], placement: 1), to: .object(key: [UInt8(number)], .none), .none, metadata: []))
-        }
+        for number in UInt32(0)..<4 { self.name(number) }
+    }
+
+    func name(_ number: UInt32) {
+        let chunk = Chunk(name: ChunkName(writer: 1, number: number), length: 1, check: .zero)
+        self.machine.send(
+            .write(.chunks([chunk], placement: 1), to: .object(key: Self.key(number), .none), .none, metadata: []))
+    }
+
+    static func key(_ number: UInt32) -> [UInt8] { number < 4 ? [UInt8(number)] : Array("\(number)".utf8) }
+
+    /// A writer has brought the chunk to node 3.
+    func bring(_ number: UInt32) {
+        self.disks[3]!.insert(number)
+        self.log.note(ChunkName(writer: 1, number: number))
+        self.changes += 1
+    }
+
+    func changeLog(of group: GroupID) -> ChunkChangeLog { self.log }
+
+    func stored(among names: [ChunkName], in group: GroupID) -> [ChunkName] {
+        names.filter { self.disks[3]!.contains($0.number) }
     }
 
     func changes(in group: GroupID) -> UInt64 { self.changes }
@@ -46,7 +66,15 @@ private final class Rig: ChunkInventory {
         while self.now < end {
             switch self.reconciler.next(self.view, writer: self.writer, disk: self, now: self.now) {
             case .ask(let query):
-                if case .chunks(let page) = self.machine.ask(query) { self.reconciler.received(page, disk: self) }
+                switch self.machine.ask(query) {
+                case .chunks(let page):
+                    self.chunksCompared += page.named.count
+                    self.reconciler.received(page, disk: self)
+                case .chunkChanges(let changes):
+                    self.chunksCompared += changes.page.named.count
+                    self.reconciler.received(changes, disk: self)
+                default: Issue.record("\(query) has no answer")
+                }
             case .send(let command):
                 self.machine.send(command, version: self.view.agreedVersion)
                 self.reconciler.sent()
@@ -73,8 +101,7 @@ private final class Rig: ChunkInventory {
     private func store(_ chunk: Chunk) -> ChunkReconciler.TransferOutcome {
         self.transfers += 1
         guard self.disks[3]!.count < self.room else { return .diskFull }
-        self.disks[3]!.insert(chunk.name.number)
-        self.changes += 1
+        self.bring(chunk.name.number)
         return .durable
     }
 
@@ -112,6 +139,35 @@ struct ChunkReconcilerTests {
         self.rig.view.unarchivedSince = archiveEnds ? nil : self.rig.now
         self.rig.run(seconds: 20)
         #expect(self.rig.disks[3] == [1, 2, 3])
+    }
+
+    @Test func onlyChangesAreComparedBesideManyChunks() {
+        for number in UInt32(4)..<5000 {
+            self.rig.name(number)
+            self.rig.bring(number)
+        }
+        self.rig.run(seconds: 10)
+        let before = self.rig.chunksCompared
+        // One never reaches this node, one is never named, and an old one is deleted.
+        self.rig.disks[1]!.insert(5000)
+        self.rig.name(5000)
+        self.rig.bring(5001)
+        self.rig.machine.send(.remove([Rig.key(77)], .none))
+        self.rig.run(seconds: 20)
+        #expect(self.rig.disks[3]!.isSuperset(of: [77, 5000, 5001]), "their writer has not settled them")
+        self.rig.machine.send(.settle(node: 1, writer: 1, below: 5002))
+        self.rig.run(seconds: 20)
+        #expect(self.rig.disks[3]!.symmetricDifference(0...5000) == [77])
+        #expect(self.rig.chunksCompared - before < 10)
+    }
+
+    /// More than one answer holds, and more than the state remembers.
+    @Test(arguments: [5000, 40_000] as [UInt32]) func aBurstOfChangesIsComparedWhole(count: UInt32) {
+        self.rig.run(seconds: 10)
+        for number in 4..<count { self.rig.name(number) }
+        self.rig.disks[1] = Set(0..<count)
+        self.rig.run(seconds: 30)
+        #expect(self.rig.disks[3]!.count == Int(count))
     }
 
     @Test func noMoveToAFullDiskBeginsUntilItHasRoom() {

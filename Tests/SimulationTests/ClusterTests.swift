@@ -199,6 +199,7 @@ import Testing
         case .confirmsUnsavedKeys: [.nodesShareAKey]
         case .fillsTheMargin, .remembersFullDisks: [.deletionMakesRoom]
         case .comparesNoHistories: [.noHistoryVanishes]
+        case .trustsOldListings: [.indexListsCopies]
         case .keepsLittleLog: [.catchesUpOnce]
         case .overlooksSickDisks: [.oneDiskStopsNothing]
         case .evictsLocally: [.equalStates]

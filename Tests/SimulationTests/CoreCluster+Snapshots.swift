@@ -99,6 +99,7 @@ extension CoreCluster {
         case .lent, .abandonRepair: break
         case .keepTail(let group, let index, _, _): core.state.rewinder.tailKept(group, after: index, isDurable: true)
         case .dropTail, .keepCopy, .copyTail, .lendTail, .abandonStaging: break
+        case .spool, .unspool, .dropSpool: fatalError("a file that comes in one piece needs no spool")
         }
     }
 }

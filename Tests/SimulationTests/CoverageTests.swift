@@ -35,6 +35,8 @@ struct CoverageTests {
         case .tailDamaged: "951040+strategy=primary-backup+workload=database+faults=deletions"
         case .writesLost: "950997+strategy=primary-backup+workload=reads+faults=ambushes"
         case .frozenBeforeLedger: "15+strategy=primary-backup+workload=quiet+faults=tails"
+        case .copyChangedSource, .copyOutlastedLeader: "2+workload=quiet+faults=interrupted-copy+ticks=2400"
+        case .spoolApplied, .spoolAppliedWithoutJournal: "0+workload=quiet+faults=catch-up+ticks=1200"
         // `EntryVersionTests` has a script.
         case .versionFromLog: nil
         // `HoleClusterTests` has a script for the first. No test reaches the other.

@@ -16,6 +16,11 @@ struct SlownessTests {
         try self.expectTrials(Sweep(0..<14), strategy, "faults=catch-up+ticks=1200")
     }
 
+    /// Sixteen seeds in a row kill the sender and the receiver at each step.
+    @Test(arguments: Strategy.allCases) func aCopyEndsWhoeverIsKilledAtWhateverStep(strategy: Strategy) throws {
+        try self.expectTrials(UInt64(0)..<(Sweep.isWhole ? 64 : 16), strategy, "faults=interrupted-copy+ticks=2400")
+    }
+
     @Test(arguments: Strategy.allCases) func oneSickDiskStopsNoSpace(strategy: Strategy) throws {
         try self.expectTrials(Sweep(0..<70), strategy, "faults=one-sick-disk+ticks=1200")
     }

@@ -10,6 +10,8 @@ package final class SocketWriter {
     private let socket: NIOBSDSocket.Handle?
     /// What the pipeline has, and the kernel not yet.
     package private(set) var unsentBytes = 0
+    /// Called when the pipeline has no bytes left, because they were sent or the channel has ended.
+    package var onDrained: (() -> Void)?
 
     /// - Parameters:
     ///   - channel: is active, and has nothing left to send where it is plain.
@@ -44,7 +46,10 @@ package final class SocketWriter {
     private func sendLater(_ buffer: ByteBuffer) {
         let count = buffer.readableBytes
         self.unsentBytes += count
-        self.channel.writeAndFlush(buffer).assumeIsolated().whenComplete { _ in self.unsentBytes -= count }
+        self.channel.writeAndFlush(buffer).assumeIsolated().whenComplete { _ in
+            self.unsentBytes -= count
+            if self.unsentBytes == 0 { self.onDrained?() }
+        }
     }
 }
 

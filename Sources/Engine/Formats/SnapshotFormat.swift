@@ -17,12 +17,12 @@ package enum SnapshotFormat {
     /// Of a finished file.
     package static func name(_ group: GroupID, _ index: LogIndex) -> String { "\(group.rawValue)-\(index).snapshot" }
 
-    package static func header(_ mark: SnapshotMark) -> [UInt8] {
+    package static func header(_ mark: SnapshotMark, version: UInt32 = Self.version) -> [UInt8] {
         var body: [UInt8] = []
         body.append(mark)
         var out: [UInt8] = []
         out.append(littleEndian: Self.magic)
-        out.append(littleEndian: Self.version)
+        out.append(littleEndian: version)
         out.append(littleEndian: UInt32(body.count))
         out.append(contentsOf: body)
         out.append(littleEndian: CRC32C.of(out[...]))
@@ -65,25 +65,6 @@ package enum SnapshotFormat {
                 blocks.append(Array(block))
             }
         }
-    }
-}
-
-/// Finds where a file ends while it arrives, by the lengths of its frames: pages may follow it. Nothing is checked.
-package struct SnapshotEnd: Sendable {
-    private var frame: Int
-
-    package init(_ mark: SnapshotMark) { self.frame = SnapshotFormat.header(mark).count }
-
-    /// - Parameters:
-    ///   - size: bytes that are there.
-    ///   - read: so many of them, from an offset on.
-    package mutating func isAt(_ size: Int, read: (_ offset: Int, _ count: Int) throws -> [UInt8]) rethrows -> Bool {
-        while self.frame + 4 <= size {
-            let length = try read(self.frame, 4).reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
-            guard length != SnapshotFormat.endMark else { return self.frame + SnapshotFormat.footerBytes == size }
-            self.frame += SnapshotFormat.frameHeaderBytes + Int(length)
-        }
-        return false
     }
 }
 

@@ -57,7 +57,8 @@ package struct Survivor: Sendable {
                 runs.add(node.member, .none)
             }
             self.runs = runs
-            self.segments = try Files.names(in: path).contains("chunks") ? Files.names(in: path + "/chunks") : []
+            let contents = try Files.names(in: path).contains("chunks") ? Files.names(in: path + "/chunks") : []
+            self.segments = contents.filter { $0.hasSuffix(".chunks") }
         } catch let refused as DirectoryRefused {
             throw refused
         } catch {

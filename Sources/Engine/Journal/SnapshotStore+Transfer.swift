@@ -41,9 +41,7 @@ extension SnapshotStore {
         var index: LogIndex
         var path: String
         var fd: Int32
-        var end: SnapshotEnd
-        /// Once all of the file is there.
-        var pages: PageGathering?
+        var arrival: SnapshotArrival
     }
 
     static func dropStaging(_ group: GroupID, _ staging: inout [Staging]) {
@@ -62,19 +60,19 @@ extension SnapshotStore {
                 end()
                 let fd = try Files.create(path)
                 staging.append(
-                    Staging(group: piece.group, index: index, path: path, fd: fd, end: SnapshotEnd(piece.mark)))
+                    Staging(group: piece.group, index: index, path: path, fd: fd, arrival: SnapshotArrival(of: piece)))
             }
             guard let at = staging.firstIndex(where: { $0.group == piece.group && $0.index == index }) else {
                 throw MalformedBytes("a piece of no known snapshot")
             }
-            let next = try self.take(piece, into: &staging[at], shelves)
-            if next == nil {
-                try staging[at].pages?.finish()
-                try Files.rename(path, self.path(piece.group, index), directory: self.directory)
-                end()
+            if staging[at].arrival.isInFile { try Self.write(piece, to: staging[at]) }
+            if case .more(let next) = try staging[at].arrival.take(piece, on: shelves) {
+                return self.completion(.staged(piece.group, index, nextOffset: next, isWhole: false, isDamaged: false))
             }
-            self.completion(
-                .staged(piece.group, index, nextOffset: next ?? piece.size, isWhole: next == nil, isDamaged: false))
+            try Files.sync(staging[at].fd, path: path)
+            try Files.rename(path, self.path(piece.group, index), directory: self.directory)
+            end()
+            self.completion(.staged(piece.group, index, nextOffset: piece.size, isWhole: true, isDamaged: false))
         } catch {
             end()
             guard error is MalformedBytes else { return self.completion(.notStaged(piece.group, index, "\(error)")) }
@@ -82,21 +80,11 @@ extension SnapshotStore {
         }
     }
 
-    /// - Returns: where the next piece is to begin; nil: all is there.
-    private func take(_ piece: SnapshotPiece, into file: inout Staging, _ shelves: PageShelves) throws -> UInt64? {
-        if let pages = file.pages { return try pages.take(piece) }
-        let (fd, path) = (file.fd, file.path)
-        try Files.write(fd, piece.bytes, at: Int(piece.offset), path: path)
-        let next = Int(piece.offset) + piece.bytes.count
-        for offset in stride(from: Int(piece.offset), to: next, by: Self.stretch) {
-            try Files.writeBack(fd, from: offset, count: Self.stretch, path: path)
+    private static func write(_ piece: SnapshotPiece, to file: Staging) throws(FileError) {
+        let start = Int(piece.offset)
+        try Files.write(file.fd, piece.bytes, at: start, path: file.path)
+        for offset in stride(from: start, to: start + piece.bytes.count, by: Self.stretch) {
+            try Files.writeBack(file.fd, from: offset, count: Self.stretch, path: file.path)
         }
-        guard try next >= piece.size || file.end.isAt(next, read: { try Files.read(fd, at: $0, count: $1, path: path) })
-        else { return UInt64(next) }
-        try Files.sync(fd, path: path)
-        var list = PageList()
-        let mark = try SnapshotFile.read(path) { try list.take($0) }
-        file.pages = try PageGathering(of: piece, mark, list, on: shelves)
-        return file.pages?.wanted
     }
 }

@@ -186,6 +186,11 @@ package final class SnapshotStore: Sendable {
                     self.completion(.tailCopied(name: name, failure: self.writeTail(name, bytes)))
                 case .request(.lendTail(let name, let offset, let node)): self.lendTail(name, offset: offset, to: node)
                 case .request(.dropTail(let name)): self.dropTail(name)
+                case .request(.spool(let group, let number, let offset, let bytes)):
+                    self.spool(bytes, at: offset, of: group, number: number)
+                case .request(.unspool(let group, let number, let offset, let count)):
+                    self.unspool(count, at: offset, of: group, number: number)
+                case .request(.dropSpool(let group)): self.dropSpool(of: group)
                 case .remove(let group, let index, let kept):
                     self.removeOlder(group, than: index, keeping: kept, &spare)
                     shelves.tidy(group, isDropped: index == .max)

@@ -72,6 +72,9 @@ extension Runtime {
             self.logger.warning(
                 "the disk is still unhealthy; serving reads from memory",
                 metadata: self.about(group))
+        case .appliesSpool(let group, let bytes):
+            self.logger.notice(
+                "applying the writes that came during the copy", metadata: self.about(group, ["bytes": "\(bytes)"]))
         case .attached(let group, let index):
             self.logger.notice(
                 "the state is on disk again", metadata: self.about(group, ["index": "\(index)"]))

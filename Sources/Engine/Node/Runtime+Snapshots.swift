@@ -38,8 +38,10 @@ extension Runtime {
                 metadata: ["file": "\(name)", "reason": "\(failure)"])
         case .repairFailed(let group, _, let text):
             self.logger.error("a snapshot could not be rebuilt", metadata: self.about(group, ["reason": "\(text)"]))
+        case .spooled(let group, _, let text?):
+            self.logger.error("cannot spool the log", metadata: self.about(group, ["reason": "\(text)"]))
         case .blockWritten, .durable, .read, .staged, .loaded, .tailKept, .tailCopied, .tailLent, .repairNeeds,
-            .repaired, .lent:
+            .repaired, .lent, .spooled, .unspooled:
             break
         }
     }

@@ -39,6 +39,7 @@ extension NodeCore {
         try self.state.logLimit.checkInvariants()
         try self.state.sender.checkInvariants()
         try self.state.receiver.checkInvariants()
+        try self.state.fetcher.checkInvariants()
         try self.state.holes.checkInvariants()
         try self.state.scrub.checkInvariants()
         try self.state.rewinder.checkInvariants()

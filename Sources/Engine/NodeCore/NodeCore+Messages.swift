@@ -26,6 +26,8 @@ extension NodeCore {
             group.replica.receive(message, now: self.now, into: &group.effects)
         case .guest(let message):
             self.receiveGuestMessage(message, fromPeer: at)
+        case .copy(let message):
+            self.receiveCopyMessage(message, from: member)
         case .forward(let forward):
             self.receiveForward(forward)
         case .forwarded(let id, let run, let asked, let through):
@@ -106,6 +108,21 @@ extension NodeCore {
         group.queuedBytes += block.commands.count
     }
 
+    private func receiveCopyMessage(_ message: CopyMessage, from member: MemberID) {
+        guard let group = self.table.wake(message.group) else { return }
+        let (fetcher, lender) = (self.state.fetcher, self.state.lender)
+        switch message.body {
+        case .progress(let progress): lender.receive(progress, from: member, in: group)
+        case .entriesWanted(let index, let hash):
+            lender.receiveEntriesWanted(after: index, hash: hash, from: member, in: group)
+        case .ended: lender.forget(copyBy: member, in: group)
+        case .holds(let index): fetcher.receiveHolds(index, from: member, in: group)
+        case .entries(let term, let index, let areAll, let entries):
+            fetcher.receive(entries, after: index, areAll: areAll, in: term, from: member, for: group)
+        case .entriesGone(let index): fetcher.receiveEntriesGone(after: index, from: member, in: group)
+        }
+    }
+
     func receiveGuestMessage(_ message: GuestMessage, fromPeer at: Int) {
         let (id, member) = (message.group, self.roster.peers[at].member)
         switch message.body {
@@ -139,7 +156,10 @@ extension NodeCore {
         self.proof.meet(at, with: history)
         self.bulk.reconnected(member.node)
         for group in self.table.wakeAll() {
-            if !isSame { group.replica.restarted(member) }
+            if !isSame {
+                group.replica.restarted(member)
+                self.state.lender.forget(copyBy: member, in: group)
+            }
             group.replica.connected(member, now: self.now, into: &group.effects)
             self.state.sender.resumeSending(group, to: member)
             // What was on the connection before is lost: all of it goes out again at once.

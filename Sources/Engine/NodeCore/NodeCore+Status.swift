@@ -44,7 +44,7 @@ extension NodeCore {
                 id: group.id, strategy: group.replica.strategy, role: group.replica.role, term: group.replica.term,
                 leader: group.replica.leader?.node,
                 commit: group.replica.commitIndex, applied: group.appliedIndex, last: group.replica.lastIndex,
-                isRecovering: !group.hasState || !group.replica.isWhole || self.contents.lacksContents(of: group.id)
+                isRecovering: !group.isSound || group.copying != nil || self.contents.lacksContents(of: group.id)
                     || !(group.replica.committedMembership.voters.contains(self.configuration.me)
                         || self.roster.register.isAside(self.configuration.me.node) || group.isLeaving
                         || self.table.isStranded(group))

@@ -145,6 +145,8 @@ package final class NodeCore: CorePart {
             self.state.checkpoints.considerCheckpoint(of: group)
             self.state.checkpoints.considerAskingForCheckpoint(of: group)
             self.peerWatch.clocks.considerTime(of: group)
+            self.state.fetcher.superviseCopy(of: group)
+            self.state.lender.superviseCopies(of: group)
             self.state.receiver.superviseSnapshots(of: group)
             self.control.changer.considerReplacements(in: group)
             self.control.changer.considerLeavers(in: group)
@@ -249,6 +251,7 @@ package final class NodeCore: CorePart {
         if group.appliedIndex > applied, group.awaitsRoom || group.evicts, group.isLeader {
             self.effects.wantsTurn = true
         }
+        if group.copying != nil { self.state.fetcher.advance(copyOf: group) }
         if group.id == .system { self.disks.followProbe(in: group) }
         self.desk.giveTurns(in: group)
         if group.isBucket { self.contents.noteApplied(in: group) }
@@ -305,7 +308,9 @@ package final class NodeCore: CorePart {
                 ?? false
         case .log(let id):
             guard let group = self.table.groups[id] else { return false }
-            let bytes = group.replica.sendBacklog(to: member, atMost: limit, now: self.now, into: &group.effects)
+            let bytes =
+                self.state.lender.sendEntries(of: group, pieceBytes: limit, to: member)
+                ?? group.replica.sendBacklog(to: member, atMost: limit, now: self.now, into: &group.effects)
             self.bulk.sent(work, bytes: bytes, to: member.node)
             self.drain(group)
             group.deadline = group.replica.deadline

@@ -60,17 +60,15 @@ package final class PageGathering: SlotHolder {
         self.shelf.remnant = Remnant(list: self.list, slots: self.slots)
     }
 
-    /// After the last piece of a peer's file, which was found to have this mark and list. Nil where it names no pages.
+    /// After the last piece of a peer's file, which was found to have this list. Nil where it names no pages.
     /// - Throws: `MalformedBytes` where that is not what the piece says.
-    package convenience init?(of piece: SnapshotPiece, _ mark: SnapshotMark, _ list: PageList, on shelves: PageShelves)
-        throws
-    {
+    convenience init?(of piece: SnapshotPiece, _ list: PageList, on shelves: PageShelves) throws {
         let end = Int(piece.offset) + piece.bytes.count
-        guard mark == piece.mark, end + list.count * PageName.pageBytes == piece.size else {
+        guard end + list.count * PageName.pageBytes == piece.size else {
             throw MalformedBytes("it is not the snapshot that was announced")
         }
         guard !list.isEmpty else { return nil }
-        try self.init(list, at: mark.index, after: end, isOwn: false, on: shelves.shelf(of: piece.group))
+        try self.init(list, at: piece.mark.index, after: end, isOwn: false, on: shelves.shelf(of: piece.group))
     }
 
     private func search() {

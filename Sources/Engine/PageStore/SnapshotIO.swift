@@ -47,6 +47,12 @@ package enum SnapshotRequest: Sendable {
     case dropTail(name: String)
     /// Read bytes of a finished file for a peer that rebuilds its own: answered by `lent`.
     case lend(GroupID, index: LogIndex, offset: UInt64, to: MemberID)
+    /// Append to the spool of a copy, which the offset 0 begins anew: answered by `spooled`.
+    case spool(GroupID, number: UInt64, offset: Int, [UInt8])
+    /// Read from it: answered by `unspooled`.
+    case unspool(GroupID, number: UInt64, offset: Int, count: Int)
+    /// Remove it. No answer.
+    case dropSpool(GroupID)
 }
 
 /// What the snapshot thread, real or simulated, reports to the core.
@@ -79,4 +85,7 @@ package enum SnapshotResult: Sendable {
     case repairFailed(GroupID, LogIndex, String)
     /// Bytes for a peer that rebuilds its file; nil: the file is gone, cannot be read or ends before.
     case lent(GroupID, LogIndex, offset: UInt64, bytes: [UInt8]?, for: MemberID)
+    case spooled(GroupID, number: UInt64, failure: String?)
+    /// `bytes` nil: they cannot be read.
+    case unspooled(GroupID, number: UInt64, bytes: [UInt8]?)
 }

@@ -95,6 +95,10 @@ package enum Feature: Sendable {
     case lingeringLocks
     /// Nodes tell each other which clients are connected to the floating address.
     case clientReports
+    /// A replica drives its own copy, and a large message travels in pieces.
+    case drivenCopies, messagePieces
+    /// Files and readers share a list of extents by a count, and a long list is freed in slices.
+    case countedExtents
 
     /// The protocol version that introduced it.
     @inlinable
@@ -117,7 +121,8 @@ package enum Feature: Sendable {
             .readTransactions, .postgresOperators, .rankedWitnesses, .clusterNames, .ledgerFacts, .currentFounders:
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
-            .clientService, .clientReports, .landmarks, .fences, .lingeringLocks:
+            .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
+            .countedExtents:
             10
         }
     }

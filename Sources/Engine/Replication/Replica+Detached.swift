@@ -11,7 +11,10 @@
 /// When the disk is well again a snapshot of the state is written, and then what the log has after it. From there on the journal
 /// is complete again: a gap that a snapshot covers is none, as with one that comes from a leader.
 ///
-/// Not where what is applied may have to be taken back: that takes the log since the last snapshot.
+/// A replica that has much log to take after a copy does the same: one snapshot at the end costs less than one for each log's worth.
+///
+/// What is applied cannot be taken back without the log since the last snapshot. So a detached replica applies only what is agreed,
+/// and a sick disk detaches none under a strategy that commits more than that.
 extension Replica {
     /// Most of the room is used up for what waits for the disk.
     public var mayDetach: Bool {
@@ -22,6 +25,12 @@ extension Replica {
 
     public mutating func detach(now: Instant, into effects: inout Effects) {
         invariant(self.mayDetach, "lets go of its journal as \(self.role), \(self.fitness)")
+        self.fit(.follows, now: now, into: &effects)
+        self.isDetached = true
+    }
+
+    package mutating func detachForCopy(now: Instant, into effects: inout Effects) {
+        invariant(self.role != .leader && self.isWhole, "lets go of its journal for a copy as \(self.role)")
         self.fit(.follows, now: now, into: &effects)
         self.isDetached = true
     }

@@ -183,6 +183,25 @@ extension Replica {
         return self.follow(leader, term: term, now: now, into: &effects) && self.isWithoutTail
     }
 
+    /// Whether a snapshot that this term's leader has vouched for may take the log's place, whoever sends it.
+    package var mayTakeSnapshot: Bool { self.role != .leader && !self.isAbstaining && self.isWithoutTail }
+
+    /// Continues a log that is agreed to its end with entries that a leader of this term or an earlier one called agreed.
+    /// No leader is told, because it did not send them. Returns false at the first entry that does not continue the log.
+    package mutating func takeAgreed(_ entries: [Entry], into effects: inout Effects) -> Bool {
+        defer { self.checkInvariants() }
+        guard self.mayTakeSnapshot, self.isWhole, self.agreedIndex == self.lastIndex else { return false }
+        for entry in entries {
+            guard entry.index == self.lastIndex + 1, entry.previousHash == self.log.lastHash,
+                (self.lastTerm...self.term).contains(entry.term)
+            else { return false }
+            self.append(entry, into: &effects)
+            self.commitIndex = entry.index
+            self.agreed = entry.index
+        }
+        return true
+    }
+
     /// A snapshot from the leader is in its file and its state loaded: the log begins anew after it. Where the log
     /// holds the very entry of the mark, what follows stays. The caller writes the mark with the effects' writes, and
     /// nothing counts as durable here before their ticket:

@@ -28,8 +28,8 @@ extension Replica {
     /// What may be applied now. In a new term whoever leads shows first what the log is: clients are not answered from what may
     /// be cut off in a moment.
     public var applicableIndex: LogIndex {
-        self.strategy.fateOfTail == .quarantined && self.role != .leader && self.log.lastTerm < self.term
-            ? self.agreed : self.commitIndex
+        guard self.strategy.fateOfTail == .quarantined, self.role != .leader else { return self.commitIndex }
+        return self.log.lastTerm < self.term || self.isDetached ? self.agreed : self.commitIndex
     }
 
     /// Whether an applied state at or after `index`, which its leader has committed, is one of the leader's log.

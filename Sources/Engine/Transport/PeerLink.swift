@@ -39,7 +39,10 @@ final class PeerLink: ChannelInboundHandler {
     private var outcome = PeerDialling.Outcome.refused
     /// While it is established.
     private var writer: SocketWriter?
-    var bytesInFlight: Int { self.writer?.unsentBytes ?? 0 }
+    private var outbox = PeerOutbox(pieceBytes: nil)
+    private var assembler: FrameAssembler
+    private var isFlushing = false
+    var unsentBytes: Int { self.outbox.byteCount + (self.writer?.unsentBytes ?? 0) }
     private(set) var isEncrypted = false
     var isDialler: Bool { self.dialled != nil }
 
@@ -48,9 +51,21 @@ final class PeerLink: ChannelInboundHandler {
         self.transport = transport
         self.dialled = dialling.map { (node: $0.0, number: $0.1) }
         self.purpose = purpose
+        self.assembler = FrameAssembler(key: HashKey(transport.local.cluster))
     }
 
-    func write(_ bytes: [UInt8]) { self.writer?.write(bytes) }
+    /// The message leaves with the next `flush`.
+    func send(_ message: PeerMessage) { self.outbox.add(message) }
+
+    /// Writes for as long as the kernel takes more. The writer calls it again when that is so.
+    func flush() {
+        guard !self.outbox.isEmpty, !self.isFlushing else { return }
+        self.isFlushing = true
+        defer { self.isFlushing = false }
+        while !self.outbox.isEmpty, let writer, writer.unsentBytes == 0 {
+            writer.write(self.outbox.next())
+        }
+    }
 
     func close() { self.context?.close(promise: nil) }
 
@@ -68,7 +83,7 @@ final class PeerLink: ChannelInboundHandler {
 
     var progress: SocketProgress { self.context.map { SocketProgress(of: $0.channel) } ?? SocketProgress() }
     /// A frame has begun to arrive.
-    var isMidFrame: Bool { self.input.readableBytes > 0 }
+    var isMidFrame: Bool { self.input.readableBytes > 0 || self.assembler.isMidFrame }
 
     // MARK: Channel
 
@@ -274,6 +289,9 @@ final class PeerLink: ChannelInboundHandler {
         }
         self.state = .established
         self.writer = SocketWriter(context.channel, isPlain: !self.isEncrypted)
+        self.writer?.onDrained = { [weak self] in self?.flush() }
+        let knowsPieces = hello.highestVersion >= Feature.messagePieces.version
+        self.outbox = PeerOutbox(pieceBytes: knowsPieces ? PeerOutbox.standardPieceBytes : nil)
         self.settle()
         self.transport.established(self, hello)
     }
@@ -290,12 +308,10 @@ final class PeerLink: ChannelInboundHandler {
         let start = self.input.readerIndex + 4 - self.input.readerIndex
         do {
             let message = try self.input.withUnsafeReadableBytes { bytes in
-                try WireCodec.decode(
-                    UnsafeRawBufferPointer(rebasing: bytes[start..<start + Int(length)]),
-                    key: HashKey(self.transport.local.cluster))
+                try self.assembler.take(UnsafeRawBufferPointer(rebasing: bytes[start..<start + Int(length)]))
             }
             self.input.moveReaderIndex(forwardBy: 4 + Int(length))
-            self.transport.delegate?.received(message, from: self.peerHello!.member)
+            if let message { self.transport.delegate?.received(message, from: self.peerHello!.member) }
             return true
         } catch {
             self.transport.logger.error("a corrupted frame from a peer (\(error)): the connection is closed")

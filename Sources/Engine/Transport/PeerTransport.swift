@@ -133,7 +133,6 @@ package final class PeerTransport {
         var repeatsSince: Instant?
         /// Of `link`, at the last look.
         var progress = SocketProgress()
-        var outbox: [UInt8] = []
         var lastRefusal: HandshakeRefusal?
         var refusedAt = Instant(nanoseconds: 0)
         /// Since when one of two processes is refused.
@@ -167,6 +166,7 @@ package final class PeerTransport {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 65536, maximum: 1 << 20)
             )
             .childChannelOption(Self.userTimeout, value: SocketOptionValue(self.maxUnacknowledgedMilliseconds))
+            .childChannelOption(Self.unsentLimit, value: Self.maxUnsentInKernel)
             .serverChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try channel.closeOnExec() } }
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -184,6 +184,10 @@ package final class PeerTransport {
     /// TCP_USER_TIMEOUT, which NIO has no name for.
     private static let userTimeout = ChannelOptions.Types.SocketOption(
         level: .tcp, name: NIOBSDSocket.Option(rawValue: 18))
+    /// TCP_NOTSENT_LOWAT. Nothing can pass what the kernel has taken, and it would take megabytes.
+    private static let unsentLimit = ChannelOptions.Types.SocketOption(
+        level: .tcp, name: NIOBSDSocket.Option(rawValue: 25))
+    private static let maxUnsentInKernel: SocketOptionValue = 128 << 10
 
     package func start() {
         for at in self.peers.indices { self.begin(at) }
@@ -208,18 +212,15 @@ package final class PeerTransport {
     package func send(_ message: PeerMessage, to node: NodeID) -> Bool {
         guard let at = self.peers.indices.first(where: { self.peers[$0].address.member.node == node }),
             let link = self.peers[at].link,
-            link.bytesInFlight + self.peers[at].outbox.count < Self.maxOutboxBytes
+            link.unsentBytes < Self.maxOutboxBytes
         else { return false }
-        WireCodec.encode(message, into: &self.peers[at].outbox)
+        link.send(message)
         return true
     }
 
-    /// One write for each peer with messages waiting.
+    /// Writes the messages that wait, as far as their connections take them. The rest follows by itself.
     package func flush() {
-        for at in self.peers.indices where !self.peers[at].outbox.isEmpty {
-            self.peers[at].link?.write(self.peers[at].outbox)
-            self.peers[at].outbox.removeAll(keepingCapacity: self.peers[at].outbox.capacity <= 4 << 20)
-        }
+        for at in self.peers.indices { self.peers[at].link?.flush() }
     }
 
     /// Nil where there is no connection.
@@ -336,6 +337,7 @@ package final class PeerTransport {
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 4096, initial: 65536, maximum: 1 << 20)
             )
             .channelOption(Self.userTimeout, value: SocketOptionValue(self.maxUnacknowledgedMilliseconds))
+            .channelOption(Self.unsentLimit, value: Self.maxUnsentInKernel)
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.closeOnExec()
@@ -456,7 +458,6 @@ package final class PeerTransport {
             old.reset()
             self.delegate?.peerDisconnected(hello.member.node)
         }
-        self.peers[at].outbox.removeAll(keepingCapacity: true)
         self.peers[at].link = link
         self.peers[at].member = hello.member
         self.peers[at].run = hello.run
@@ -510,7 +511,6 @@ package final class PeerTransport {
     func ended(_ link: PeerLink, node: NodeID) {
         guard let at = self.index(of: node), self.peers[at].link === link else { return }
         self.peers[at].link = nil
-        self.peers[at].outbox.removeAll(keepingCapacity: true)
         self.delegate?.peerDisconnected(node)
         guard !self.isStopped else { return }
         self.dial(at, self.peers[at].dialling.linkEnded())

@@ -9,8 +9,17 @@ extension ChunkDisk: ChunkInventory {
     package var freeBytes: Int? { self.room.available(for: .contents) }
     package var megabytes: UInt32 { UInt32(clamping: (Files.space(around: self.directory)?.total ?? 0) >> 20) }
 
+    package func changeLog(of group: GroupID) -> ChunkChangeLog {
+        self.state.withLock { $0.changeLogs[group] ?? ChunkChangeLog() }
+    }
+
+    /// The lock is held only to take a reference, so no read or write waits for the walk.
     package func stored(in group: GroupID) -> [ChunkName]? {
-        self.state.withLock { $0.isScanned ? Array(($0.index[group] ?? [:]).keys) : nil }?.sorted()
+        self.state.withLock { $0.isScanned ? $0.index[group] ?? [:] : nil }?.keys.sorted()
+    }
+
+    package func stored(among names: [ChunkName], in group: GroupID) -> [ChunkName] {
+        self.state.withLock { state in names.filter { state.index[group]?[$0] != nil } }
     }
 
     package func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {
@@ -29,11 +38,11 @@ extension ChunkDisk {
     package func checkFiles() {
         let segments = self.state.withLock { Array($0.segments.keys) }
         guard !segments.isEmpty else { return }
-        var names: Set<String> = []
-        do throws(FileError) { names = Set(try Files.names(in: self.directory)) } catch {
+        var found: Set<UInt32> = []
+        do throws(FileError) { found = Set(try Files.names(in: self.directory).compactMap(Self.segment(named:))) } catch {
             guard error.code == ENOENT else { return }
         }
-        for segment in segments.sorted() where !names.contains(Self.name(of: segment)) { self.markVanished(segment) }
+        for segment in segments.filter({ !found.contains($0) }).sorted() { self.markVanished(segment) }
     }
 
     /// Whether the segment's name still leads to the file that is open, and the file is not shorter than `length`.

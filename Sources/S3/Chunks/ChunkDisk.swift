@@ -12,7 +12,7 @@ import Synchronization
 /// - A chunk counts once it is synced. What is brought during a sync is the next batch.
 /// - The journal is on the same disk, and goes first: pieces of 256 KiB wait while one of its syncs is under way.
 /// - A chunk that is removed becomes a hole in its segment; an empty segment goes.
-/// - Each start begins a new segment and takes the index from the headers of the others.
+/// - Each start begins a new segment and finds the chunks of the others in the index file or by their headers.
 package final class ChunkDisk: Sendable {
     package enum Outcome: Sendable {
         case durable
@@ -50,6 +50,17 @@ package final class ChunkDisk: Sendable {
             self.fingerprint = UInt32(truncatingIfNeeded: check.low)
         }
 
+        init(_ record: SegmentRecord, in segment: UInt32) {
+            self.segment = segment
+            self.block = record.block
+            self.length = record.length
+            self.fingerprint = record.fingerprint
+        }
+
+        func record(of name: ChunkName, in group: GroupID) -> SegmentRecord {
+            SegmentRecord(group: group, name: name, block: self.block, length: self.length, fingerprint: self.fingerprint)
+        }
+
         func holds(_ chunk: Chunk) -> Bool {
             !self.isBad && self.fingerprint == UInt32(truncatingIfNeeded: chunk.check.low)
         }
@@ -66,6 +77,8 @@ package final class ChunkDisk: Sendable {
         var chunks: [(group: GroupID, name: ChunkName)] = []
         /// If not, it may hold chunks that the index lacks, and stays for the next start.
         var wasFullyRead = true
+        /// With which the index file lists it. Nil if it has changed since, or was never listed.
+        var stamp: SegmentStamp?
     }
 
     struct Job {
@@ -82,6 +95,15 @@ package final class ChunkDisk: Sendable {
 
     struct State {
         var isScanned = false
+        /// The segments that the start has yet to read, and how often it has read any again.
+        var unread: [UInt32] = []
+        var rereads = 0
+        /// The segments that are to be listed in the index file, and when each last changed.
+        var unlisted: [UInt32: Nanoseconds] = [:]
+        /// The size of that file. Nil if it is to be written anew.
+        var indexBytes: Int? = 0
+        var indexTriedAt: Nanoseconds = 0
+        var onIndexRepaired: (@Sendable (Int) -> Void)?
         var index: [GroupID: [ChunkName: Place]] = [:]
         /// What the records in `index` take.
         var bytes: [GroupID: Int] = [:]
@@ -94,7 +116,7 @@ package final class ChunkDisk: Sendable {
         /// Grows with each change of the index.
         /// Damage counts for all spaces.
         var changes: UInt64 = 0
-        var changesByGroup: [GroupID: UInt64] = [:]
+        var changeLogs: [GroupID: ChunkChangeLog] = [:]
         var vanished: (@Sendable ([(group: GroupID, name: ChunkName)], String) -> Void)?
 
         /// Nil removes the chunk. The record that it had before becomes a hole.
@@ -103,10 +125,16 @@ package final class ChunkDisk: Sendable {
             self.index[group, default: [:]][name] = place
             self.bytes[group, default: 0] += (place?.recordBytes ?? 0) - (old?.recordBytes ?? 0)
             if let old { self.removed.append(old) }
-            if old != nil || place != nil { self.changesByGroup[group, default: 0] += 1 }
+            if old != nil || place != nil { self.changeLogs[group, default: ChunkChangeLog()].note(name) }
             guard self.index[group]?.isEmpty == true else { return }
             self.index[group] = nil
             self.bytes[group] = nil
+        }
+
+        /// The segment's file has changed, so its listing is outdated.
+        mutating func touch(_ segment: UInt32) {
+            self.segments[segment]?.stamp = nil
+            self.unlisted[segment] = monotonicNow()
         }
     }
 
@@ -123,13 +151,11 @@ package final class ChunkDisk: Sendable {
     private let thread = JoinableThread()
 
     /// What one sync covers.
-    private static let maxBatchBytes = 16 << 20
+    static let maxBatchBytes = 16 << 20
     private static let pieceBytes = 256 << 10
     /// A piece waits for the journal no longer than this: a disk that is always busy with it takes chunks all the same.
     private static let patience = 20
     private static let probeInterval = Nanoseconds.seconds(2)
-    /// Of all segments together, a second apart. Writes wait meanwhile.
-    private static let maxRereads = 3
 
     /// - Parameters:
     ///   - key: of the cluster's hashes.
@@ -185,7 +211,7 @@ package final class ChunkDisk: Sendable {
 
     package var groups: [GroupID] { self.state.withLock { Array($0.index.keys) } }
     package func changes(in group: GroupID) -> UInt64 {
-        self.state.withLock { $0.changes + $0.changesByGroup[group, default: 0] }
+        self.state.withLock { $0.changes + ($0.changeLogs[group]?.position ?? 0) }
     }
     /// Chunks, and the bytes that they take.
     package func usage(of group: GroupID) -> (chunks: Int, bytes: Int) {
@@ -215,7 +241,10 @@ package final class ChunkDisk: Sendable {
 
     package func removeAll(in group: GroupID) {
         self.remove(self.state.withLock { Array(($0.index[group] ?? [:]).keys) }, in: group)
+        self.state.withLock { $0.changeLogs[group] = nil }
     }
+
+    func wake() { self.signal.raise() }
 
     /// Blocks for the disk.
     package func read(_ chunk: Chunk, _ range: Range<Int>, in group: GroupID) -> Found {
@@ -270,60 +299,64 @@ package final class ChunkDisk: Sendable {
     }
 
     private static let suffix = ".chunks"
-    /// SEEK_DATA, which Glibc's overlay does not show.
-    private static let seekData: Int32 = 3
 
     static func name(of segment: UInt32) -> String {
         let digits = String(segment)
         return String(repeating: "0", count: max(0, 8 - digits.count)) + digits + Self.suffix
     }
 
+    static func segment(named name: String) -> UInt32? {
+        name.hasSuffix(Self.suffix) ? UInt32(name.dropLast(Self.suffix.count)) : nil
+    }
+
     func path(of segment: UInt32) -> String { self.directory + "/" + Self.name(of: segment) }
 
     private func run() {
         guard let numbers = self.awaitListing() else { return }
-        self.scan(numbers)
+        self.start(with: numbers)
         var last = numbers.last ?? 0
         let buffer = UnsafeMutableRawBufferPointer.allocate(
             byteCount: ChunkFormat.recordBytes(Chunk.maxBytes), alignment: ChunkFormat.alignment)
         defer { buffer.deallocate() }
         var open: Segment?
         while true {
-            self.awaitWork()
-            var isClosing = false
-            while true {
-                let (jobs, removed) = self.state.withLock { state in
-                    isClosing = state.isClosing
-                    var bytes = 0
-                    let count = state.waiting.prefix { job in
-                        defer { bytes += job.bytes.count }
-                        return bytes < Self.maxBatchBytes
-                    }.count
-                    let jobs = Array(state.waiting[..<count])
-                    state.waiting.removeFirst(count)
-                    let removed = state.removed
-                    state.removed = []
-                    return (jobs, removed)
-                }
-                if jobs.isEmpty, removed.isEmpty { break }
-                self.writeBatch(jobs, &open, &last, buffer)
-                self.free(removed, except: open?.number)
-            }
-            if isClosing {
+            let (jobs, removed, isClosing) = self.takeWork()
+            let isIdle = jobs.isEmpty && removed.isEmpty
+            if isIdle, isClosing {
                 if let open { self.seal(open) }
                 return
             }
+            self.writeBatch(jobs, &open, &last, buffer)
+            self.free(removed, except: open?.number)
+            let hasRead = self.readNextSegment(open: open?.number)
+            let hasMoreToList = self.updateIndex(open: open?.number)
+            if isIdle, !hasRead, !hasMoreToList { self.awaitWork(open: open?.number) }
+        }
+    }
+
+    /// The chunks for one sync, and all holes that are to be made.
+    private func takeWork() -> (jobs: [Job], removed: [Place], isClosing: Bool) {
+        self.state.withLock { state in
+            var bytes = 0
+            let count = state.waiting.prefix { job in
+                defer { bytes += job.bytes.count }
+                return bytes < Self.maxBatchBytes
+            }.count
+            let jobs = Array(state.waiting[..<count])
+            state.waiting.removeFirst(count)
+            return (jobs, exchange(&state.removed, with: []), state.isClosing)
         }
     }
 
     /// A disk that has failed is tried meanwhile, because no further chunk may come to show how it is.
-    private func awaitWork() {
+    private func awaitWork(open: UInt32?) {
         while self.state.withLock({ $0.health.isInDoubt }) {
             if self.signal.wait(atMost: Self.probeInterval) { return }
             let failure = self.probe()
             self.state.withLock { $0.health.note(failure) }
         }
-        self.signal.wait()
+        let owesIndex = self.state.withLock { $0.isIndexRewriteDue || $0.unlisted.keys.contains { $0 != open } }
+        if owesIndex { _ = self.signal.wait(atMost: Self.indexDelay / 2) } else { self.signal.wait() }
     }
 
     private func probe() -> FileError? {
@@ -441,6 +474,7 @@ package final class ChunkDisk: Sendable {
         ftruncate(segment.fd, off_t(segment.end))
         Glibc.close(segment.fd)
         let isEmpty = self.state.withLock { state in
+            state.touch(segment.number)
             guard state.segments[segment.number]?.live ?? 0 <= 0 else { return false }
             state.segments[segment.number] = nil
             return true
@@ -450,8 +484,8 @@ package final class ChunkDisk: Sendable {
         unlink(self.path(of: segment.number))
     }
 
-    private func writeList(open: UInt32?) {
-        var segments = self.state.withLock { Set($0.segments.keys) }
+    func writeList(open: UInt32?) {
+        var segments = self.state.withLock { Set($0.segments.keys).union($0.unread) }
         if let open { segments.insert(open) }
         self.list?.write(Array(segments))
     }
@@ -500,135 +534,16 @@ package final class ChunkDisk: Sendable {
                 self.state.withLock { $0.segments[place.segment] = nil }
                 self.writeList(open: open)
                 unlink(path)
-            } else if let fd = try? Files.open(path, O_RDWR) {
-                _ = kintsugi_punch_hole(fd, off_t(place.offset), off_t(place.recordBytes))
-                Glibc.close(fd)
+            } else {
+                self.punchHole(at: place)
+                self.state.withLock { $0.touch(place.segment) }
             }
         }
     }
 
-    // MARK: The start
-
-    private struct Reading {
-        var found: [(header: ChunkFormat.Header, place: Place)] = []
-        var isComplete: Bool
-    }
-
-    /// The segments' numbers, in order; nil if the disk is closed first. Writes fail until then, because a new segment
-    /// could overwrite an old one.
-    private func awaitListing() -> [UInt32]? {
-        while true {
-            let failure: FileError
-            do throws(FileError) {
-                let names = try Files.names(in: self.directory)
-                return names.compactMap { name in
-                    name.hasSuffix(Self.suffix) ? UInt32(name.dropLast(Self.suffix.count)) : nil
-                }.sorted()
-            } catch {
-                failure = error
-            }
-            if failure.code == ENOENT || failure.code == ENOTDIR { return [] }
-            let (jobs, isClosing) = self.state.withLock { state -> ([Job], Bool) in
-                state.health.note(failure)
-                let jobs = state.waiting
-                state.waiting = []
-                return (jobs, state.isClosing)
-            }
-            for job in jobs { job.done(.failed(failure.description)) }
-            if isClosing { return nil }
-            sleep(1)
-        }
-    }
-
-    /// Takes the index from the headers.
-    private func scan(_ numbers: [UInt32]) {
-        var rereads = 0
-        for number in numbers {
-            var reading = self.readHeaders(of: number, isLast: number == numbers.last)
-            while !reading.isComplete, rereads < Self.maxRereads {
-                rereads += 1
-                sleep(1)
-                let again = self.readHeaders(of: number, isLast: number == numbers.last)
-                if again.found.count >= reading.found.count { reading = again }
-            }
-            self.adopt(reading, of: number)
-        }
-        if !numbers.isEmpty || self.missingAtStart > 0 { self.writeList(open: nil) }
-        self.state.withLock { state in
-            state.isScanned = true
-            state.changes += 1
-        }
-    }
-
-    private func readHeaders(of number: UInt32, isLast: Bool) -> Reading {
-        let path = self.path(of: number)
-        guard let fd = try? Files.open(path, O_RDONLY) else { return Reading(isComplete: false) }
-        defer { Glibc.close(fd) }
-        // What a process wrote before it was killed can be read, and is not thereby durable.
-        if isLast { fdatasync(fd) }
-        let size = Int(lseek(fd, 0, SEEK_END))
-        var isComplete = size >= 0
-        func bytes(at offset: Int, count: Int) -> [UInt8]? {
-            if let read = try? Files.read(fd, at: offset, count: count, path: path) { return read }
-            isComplete = false
-            return nil
-        }
-        func isWhole(_ header: ChunkFormat.Header, _ place: Place) -> Bool {
-            guard let body = bytes(at: place.offset + ChunkFormat.alignment, count: header.length) else { return false }
-            return body.withUnsafeBytes { ChunkFormat.sums(of: $0) } == header.sums
-        }
-        var offset = 0
-        var found: [(header: ChunkFormat.Header, place: Place)] = []
-        // What is read ahead into the page cache would count as contents, also where nothing was ever written.
-        posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM)
-        while offset < size {
-            // Over holes, and what was never written.
-            let next = Int(lseek(fd, off_t(offset), Self.seekData))
-            if next < 0, errno == ENXIO { break }
-            offset = max(offset, next / ChunkFormat.alignment * ChunkFormat.alignment)
-            guard let head = bytes(at: offset, count: ChunkFormat.alignment),
-                let header = head.withUnsafeBytes({ ChunkFormat.header($0, self.key) })
-            else {
-                // Blank, or a header that rotted: whatever comes behind it is found all the same.
-                offset += ChunkFormat.alignment
-                continue
-            }
-            let place = Place(
-                segment: number, offset: offset, length: header.length,
-                check: ChunkFormat.check(header.sums, length: header.length, self.key))
-            found.append((header, place))
-            offset += place.recordBytes
-        }
-        // The last batch may never have been synced, and have holes where its contents should be.
-        if isLast {
-            let safe =
-                (found.last.map { $0.place.offset + $0.place.recordBytes } ?? 0) - Self.maxBatchBytes - Chunk.maxBytes
-            found.removeAll { record in
-                record.place.offset >= safe && !isWhole(record.header, record.place)
-            }
-        }
-        // `recover` merges several disks: a second copy replaces the first only if it is good.
-        found.removeAll { header, place in
-            self.state.withLock { $0.index[header.group]?[header.name] != nil }
-                && !isWhole(header, place)
-        }
-        return Reading(found: found, isComplete: isComplete)
-    }
-
-    private func adopt(_ reading: Reading, of number: UInt32) {
-        let found = reading.found
-        let contents = Contents(
-            live: found.reduce(0) { $0 + $1.place.recordBytes },
-            chunks: found.map { ($0.header.group, $0.header.name) },
-            wasFullyRead: reading.isComplete)
-        if found.isEmpty, reading.isComplete {
-            self.writeList(open: nil)
-            unlink(self.path(of: number))
-            return
-        }
-        self.state.withLock { state in
-            state.segments[number] = contents
-            for (header, place) in found { state.setPlace(place, of: header.name, in: header.group) }
-        }
+    func punchHole(at place: Place) {
+        guard let fd = try? Files.open(self.path(of: place.segment), O_RDWR) else { return }
+        _ = kintsugi_punch_hole(fd, off_t(place.offset), off_t(place.recordBytes))
+        Glibc.close(fd)
     }
 }

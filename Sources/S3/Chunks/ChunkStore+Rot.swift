@@ -25,10 +25,23 @@ extension ChunkStore: ScrubbedFiles {
     package var filesMissingAtStart: Int { self.disk.missingAtStart }
     package var writeFault: JournalFault? { self.disk.writeFault }
 
-    package var atRest: [(file: UInt32, bytes: Int)] { self.disk.atRest }
+    package var atRest: [(file: UInt32, bytes: Int)] {
+        let indexBytes = self.disk.state.withLock { $0.indexBytes ?? 0 }
+        return (indexBytes > 0 ? [(ChunkDisk.indexFile, indexBytes)] : []) + self.disk.atRest
+    }
 
     package func check(_ file: UInt32, pace: @escaping (Int) throws -> Void) throws {
+        guard file != ChunkDisk.indexFile else { return try self.checkIndex(pace: pace) }
         try self.disk.check(file, pace: pace) { self.foundDamage(to: $0, in: $1, at: $2) }
+    }
+
+    private func checkIndex(pace: @escaping (Int) throws -> Void) throws {
+        try self.disk.checkIndex(pace: pace) {
+            self.logger.error("the index of the chunks is corrupt; writing it anew")
+            self.rot(.found)
+        } repaired: { [rot] bytes in
+            rot(.repaired(copies: 1, bytes: bytes, what: "the index of the chunks"))
+        }
     }
 
     func foundDamage(to name: ChunkName, in group: GroupID, at place: String) {

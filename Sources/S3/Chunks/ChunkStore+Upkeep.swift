@@ -170,12 +170,15 @@ extension ChunkStore {
         switch step {
         case .ask(let query):
             if case .chunks(after: .max, _) = query { try await self.checkFiles() }
-            let reply = try await client.ask(query, in: group)
-            guard case .chunks(let page) = reply else { throw FilesFailure.unreadable }
-            self.learn(page, of: group)
-            // So that their room is known before the first write.
-            _ = self.peers(of: group)
-            upkeep.reconciler.withLock { $0.received(page, disk: self.disk) }
+            switch try await client.ask(query, in: group) {
+            case .chunks(let page):
+                self.learn(page, of: group)
+                // So that their room is known before the first write.
+                _ = self.peers(of: group)
+                upkeep.reconciler.withLock { $0.received(page, disk: self.disk) }
+            case .chunkChanges(let changes): upkeep.reconciler.withLock { $0.received(changes, disk: self.disk) }
+            default: throw FilesFailure.unreadable
+            }
         case .send(let command):
             _ = try await client.send(command, to: group)
             upkeep.reconciler.withLock { $0.sent() }

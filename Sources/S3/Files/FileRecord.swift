@@ -8,7 +8,7 @@ internal import Replication
 //     e file(8) end(8)             extent that ends there, of files with several
 //     r number(8)                  references beyond the first to contents that came by the log
 //     c chunk(8)                   a chunk beside the log: length, references beyond the first, check
-//     s node(4) run(8) number(8)   file that a handle holds
+//     s node(4) run(8) number(8)   file that a handle holds, and the range of it if the file shares a list
 //     h                            Placement
 //     w node(4)                    ChunkHolder: the node's run that may hold handles and name chunks
 //     u key upload(8)              multipart upload: when it began, metadata

@@ -258,6 +258,8 @@ package enum FilesQuery: Hashable, Sendable {
     case usage
     /// Those with higher names.
     case chunks(after: UInt64, limit: UInt32)
+    /// Which chunks were named or let go of since a mark, and which of those and of `among` are named now.
+    case chunkChanges(since: ChunkMark?, among: [ChunkName])
     /// Where the piece is now.
     case packed(PackedPiece)
     /// Parts of objects that lie in any of these: of what comes next the first `limit` pieces are looked at.
@@ -375,6 +377,7 @@ package enum FilesReply: Hashable, Sendable {
     case settings([Setting])
     case usage(files: UInt64, bytes: UInt64, created: WallTime)
     case chunks(ChunkPage)
+    case chunkChanges(ChunkChanges)
     /// Nil if nothing comes after it.
     case owners([FilePart], next: ContentPosition?)
     /// Oldest first.

@@ -84,7 +84,7 @@ extension FilesMachine {
                 record.inode.number = status.inode
                 record.inode.links = status.links
             }
-            let number = self.publish(try self.take(entry.contents), record, at: entry.key, time: time).number
+            let number = self.publish(try self.body(of: entry.contents), record, at: entry.key, time: time).number
             if record.inode.links > 1 { self.track(Link(file: number, key: entry.key), of: self.inode(of: number)) }
         }
         return .done

@@ -97,7 +97,7 @@ extension Situation {
             let remedy = Answer(
                 title: "Let node \(node) catch up",
                 detail:
-                    "Write less, or give it a faster link or a higher rebuild-rate. A higher max-memory keeps more of the log for it."
+                    "Slowing the writers to half of their rate is not enough. Write less, or give the node a faster link or disk."
             )
             return Finding("node \(node) cannot catch up at this rate of writes", remedy: remedy, evidence: left)
         }

@@ -29,6 +29,7 @@ final class FilesProcess {
     private static var timing: ChunkReconciler.Timing {
         var timing = ChunkReconciler.Timing()
         (timing.busy, timing.idle, timing.absence) = (.milliseconds(250), .seconds(2), .milliseconds(1500))
+        timing.full = .seconds(20)
         return timing
     }
 
@@ -239,6 +240,7 @@ final class FilesProcess {
             if case .chunks(after: .max, _) = query { self.checkFiles() }
             self.submit(.read, query.encoded) { reply in
                 defer { self.reconcile() }
+                if case .chunkChanges(let changes)? = reply { return self.reconciler.received(changes, disk: self.disk) }
                 guard case .chunks(var page)? = reply else { return self.reconciler.failed() }
                 if self.bug == .countsWithoutPacks, self.reconciler.progress.round < view.round {
                     page.named.removeAll { self.files.small.packs[$0] != nil && !self.disk.has($0.name) }
@@ -286,6 +288,7 @@ final class FilesProcess {
                 }
             }
         case .rest(let pause):
+            if self.rests % 4 == 0 { self.disk.segments.updateIndex() }
             self.rests += 1
             let rest = self.rests
             self.rest = rest

@@ -20,7 +20,10 @@ final class SimulatedNode {
         var linkRun = RunMark.none
         var linkMember: MemberID?
         var linkedAt: Nanoseconds = 0
-        var outbox: [UInt8] = []
+        var outbox = PeerOutbox(pieceBytes: nil)
+        var assembler: FrameAssembler?
+        /// The outbox waits for room on a narrow link.
+        var isFlushDue = false
         var dialling = PeerDialling(dials: false)
         /// Number of the last dial; of an earlier one nothing counts any more.
         var dial: UInt64 = 0

@@ -49,6 +49,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case objectsReadable
     /// A node is `up` only when it holds the chunks that were acknowledged before its start.
     case upWithChunks
+    /// A start takes from the index of the chunks only what their segments have.
+    case indexListsCopies
     /// A group that a node has dropped does not come back there.
     case droppedStaysDropped
     /// What was refused never takes effect.

@@ -48,7 +48,7 @@ extension Trace {
     private mutating func mix(_ request: SnapshotRequest) {
         switch request {
         case .block(_, let bytes), .lent(_, _, _, let bytes), .keepTail(_, _, _, let bytes),
-            .keepCopy(_, _, _, let bytes), .copyTail(_, let bytes):
+            .keepCopy(_, _, _, let bytes), .copyTail(_, let bytes), .spool(_, _, _, let bytes):
             self.mix(bytes)
         // The snapshot's digest covers them, and goes out in a message.
         case .pages(_, let stretch): self.mix(UInt64(stretch.bytes))

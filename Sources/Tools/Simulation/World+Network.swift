@@ -192,7 +192,9 @@ extension World {
             node.core!.peerDisconnected(peer.member.node)
             self.note(.disconnected, node, UInt64(peer.number))
         }
-        node.peers[peer.index].outbox.removeAll()
+        let knowsPieces = min(node.version, hello.version) >= Feature.messagePieces.version
+        node.peers[peer.index].outbox = PeerOutbox(pieceBytes: knowsPieces ? self.pieceBytes : nil)
+        node.peers[peer.index].assembler = FrameAssembler(key: HashKey(self.cluster))
         node.peers[peer.index].link = connection
         node.peers[peer.index].linkedAt = self.now
         node.peers[peer.index].linkRun = hello.run
@@ -220,7 +222,7 @@ extension World {
         case .established:
             guard node.peers[peer.index].link === connection else { return }
             node.peers[peer.index].link = nil
-            node.peers[peer.index].outbox.removeAll()
+            node.peers[peer.index].outbox = PeerOutbox(pieceBytes: nil)
             self.note(.disconnected, node, UInt64(peer.number))
             self.begin(node)
             node.core!.peerDisconnected(peer.member.node)
@@ -297,30 +299,45 @@ extension World {
             node.heldLog!.append((id, message))
             return
         }
-        WireCodec.encode(message, into: &node.peers[peer].outbox)
+        node.peers[peer].outbox.add(message)
     }
 
     func flush(_ node: SimulatedNode) {
-        for peer in node.peers.indices where !node.peers[peer].outbox.isEmpty {
-            var bytes: [UInt8] = []
-            swap(&bytes, &node.peers[peer].outbox)
+        for peer in node.peers.indices { self.flush(node, to: peer) }
+    }
+
+    /// As a kernel does, a narrow link takes only so many bytes ahead. The rest waits in the outbox.
+    private func flush(_ node: SimulatedNode, to peer: Int) {
+        while !node.peers[peer].outbox.isEmpty, let link = node.peers[peer].link {
+            let wait = self.network.timeUntilRoom(to: peer, ahead: 2 * self.pieceBytes, now: self.now)
+            guard wait == 0 else { return self.flush(node, to: peer, after: wait) }
+            let bytes = node.peers[peer].outbox.next()
             self.trace.mix(bytes)
-            guard let link = node.peers[peer].link else { continue }
             self.send(.bytes(bytes), link, from: link.end(of: node.index))
+        }
+    }
+
+    private func flush(_ node: SimulatedNode, to peer: Int, after wait: Nanoseconds) {
+        guard !node.peers[peer].isFlushDue else { return }
+        node.peers[peer].isFlushDue = true
+        let life = node.life
+        self.after(wait) { world in
+            guard node.life == life, node.isRunning else { return }
+            node.peers[peer].isFlushDue = false
+            if node.isPaused { world.flush(node, to: peer, after: Self.stuckPoll) } else { world.flush(node, to: peer) }
         }
     }
 
     private func received(_ node: SimulatedNode, _ bytes: [UInt8], from peer: SimulatedNode) throws {
         self.note(.message, node, UInt64(peer.number), UInt64(bytes.count))
         self.begin(node)
-        let key = HashKey(self.cluster)
         let member = node.peers[peer.index].linkMember ?? peer.member
         try bytes.withUnsafeBytes { raw in
             var reader = ByteReader(raw)
             do {
                 while reader.remaining > 0 {
                     let frame = try reader.take(Int(try reader.read(UInt32.self)))
-                    let message = try WireCodec.decode(frame, key: key)
+                    guard let message = try node.peers[peer.index].assembler?.take(frame) else { continue }
                     guard let heard = self.messageBugs.asBugged(message, from: member, for: node) else { continue }
                     node.core!.receive(heard, from: member)
                     for (said, from) in self.messageBugs.saidByBirth(heard, at: node)

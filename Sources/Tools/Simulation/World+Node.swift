@@ -123,7 +123,7 @@ extension World {
         configuration.comparisonInterval = .seconds(4)
         // A small state needs small blocks to be written in several steps. Each block costs the simulated disk about a
         // millisecond, so a state of a real size keeps the real blocks, or its snapshot would take half a minute.
-        if !self.options.workload.drawsSizes { configuration.snapshotBlockBytes = 1 << 10 }
+        if !self.options.workload.drawsSizes, self.trial == nil { configuration.snapshotBlockBytes = 1 << 10 }
         var detector = FailureDetector.Options()
         detector.sickAfter = self.sickAfter
         var groups = Dictionary(uniqueKeysWithValues: found.groups.map { ($0.group, $0) })

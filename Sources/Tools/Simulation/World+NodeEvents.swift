@@ -57,6 +57,7 @@ extension World {
         case .detached(let group):
             self.counts.detached += 1
             self.archive?.keptLogs[node.index]?[group]?.isDetached = true
+        case .appliesSpool(let group, _): self.archive?.keptLogs[node.index]?[group]?.isDetached = true
         case .attached(let group, _):
             self.counts.attached += 1
             self.archive?.keptLogs[node.index]?[group] = nil

@@ -1,8 +1,10 @@
 import Cache
 import Files
+import Formats
 import NodeCore
 import Pages
 import Replication
+import Synchronization
 
 /// What follows from the run's options, alike on all nodes.
 extension World {
@@ -23,8 +25,13 @@ extension World {
 
     /// Small where snapshots are to fail, so that logs come to it; else as large, by the checkpoints, as on a real node.
     var maxLogBytes: Int {
-        if self.trial != nil { return self.options.bug == .keepsLittleLog ? 512 << 10 : 8 << 20 }
+        if let trial { return trial.maxLogBytes }
         return self.options.faults[.snapshotErrors] > 0 ? self.checkpointBytes / 4 : self.checkpointBytes * 16
+    }
+
+    /// Small messages need small pieces to be passed by others.
+    var pieceBytes: Int {
+        self.trial != nil || self.options.workload.drawsSizes ? PeerOutbox.standardPieceBytes : 2 << 10
     }
 
     /// A command that pauses looks its keys up again each time, and has to come further all the same.
@@ -42,9 +49,10 @@ extension World {
         // In most runs too small for the database.
         let pages = PageCache(bytes: self.options.variation.cachedPages * Page.size)
         let limits = self.evicting?.limits
+        let buckets = MachineCounter()
         return { kind, group in
             if kind == .database { return DatabaseMachine(views!, cache: pages) }
-            if kind == .files { return FilesMachine(hashKey: hashKey) }
+            if kind == .files { return FilesMachine(hashKey: hashKey, feedOrigin: buckets.next()) }
             let cache = CacheMachine.simulated(hashKey: hashKey)
             if let limits, group != .default { return CheckedCache(cache, limits: limits, bug: bug) }
             guard hasApplications else { return cache }
@@ -69,4 +77,11 @@ extension World {
         return isOfPackets
             ? self.network.random.chance(perThousand, in: 1000) : self.random.chance(perThousand, in: 1000)
     }
+}
+
+/// Numbers the machines that one process makes.
+private final class MachineCounter: Sendable {
+    private let count = Atomic<UInt64>(0)
+
+    func next() -> UInt64 { self.count.add(1, ordering: .relaxed).newValue }
 }

@@ -35,6 +35,8 @@ public enum PeerMessage: Sendable, Equatable {
     case contradiction(group: GroupID, term: Term)
     /// Of a space that is on some of the nodes.
     case guest(GuestMessage)
+    /// Between a replica that copies its group and its peers.
+    case copy(CopyMessage)
     /// A file of the quarantine on its way to another node.
     case quarantine(TailTransfer)
     /// Who is connected to the floating address. The core has no part in it.

@@ -50,6 +50,7 @@ public enum WireCodec {
         case report = 58
         case history = 60
         case clients = 62
+        case copy = 63
     }
 
     // MARK: Encoding
@@ -143,6 +144,10 @@ public enum WireCodec {
             out.append(Kind.guest.rawValue)
             out.append(littleEndian: message.group.rawValue)
             message.body.encode(into: &out)
+        case .copy(let message):
+            out.append(Kind.copy.rawValue)
+            out.append(littleEndian: message.group.rawValue)
+            message.body.encode(into: &out)
         case .quarantine(let transfer):
             out.append(Kind.quarantine.rawValue)
             transfer.encode(into: &out)
@@ -189,6 +194,11 @@ public enum WireCodec {
             out.append(contentsOf: members)
             out.append(contentsOf: register)
         }
+        Self.finishFrame(at: start, in: &out)
+    }
+
+    /// Fills in the length and the checksum of the last frame, which begins at `start`.
+    static func finishFrame(at start: Int, in out: inout [UInt8]) {
         out.replace(at: start + 4, littleEndian: CRC32C.of(out[(start + 8)...]))
         out.replace(at: start, littleEndian: UInt32(out.count - start - 4))
     }
@@ -298,7 +308,7 @@ public enum WireCodec {
         }
     }
 
-    private static func encode(_ entry: Entry, into out: inout [UInt8]) {
+    static func encode(_ entry: Entry, into out: inout [UInt8]) {
         out.appendFields {
             $0.put(entry.index)
             $0.put(entry.term)
@@ -316,17 +326,23 @@ public enum WireCodec {
     /// Reads what follows a frame's length: the checksum, the kind and the body.
     /// - Parameter key: of the cluster's hashes, for the entries.
     public static func decode(_ frame: UnsafeRawBufferPointer, key: HashKey) throws(MalformedBytes) -> PeerMessage {
-        var reader = ByteReader(frame)
-        let checksum = try reader.read(UInt32.self)
-        guard CRC32C.of(UnsafeRawBufferPointer(rebasing: frame[4...])) == checksum else {
-            throw MalformedBytes("a frame's checksum is wrong")
-        }
+        var reader = try Self.checkedBody(of: frame)
         guard let kind = Kind(rawValue: try reader.read(UInt8.self)) else {
             throw MalformedBytes("a frame of an unknown kind")
         }
         let message = try Self.decode(kind, &reader, key: key)
         guard reader.remaining == 0 else { throw MalformedBytes("a frame is longer than its message") }
         return message
+    }
+
+    /// A reader at the frame's kind.
+    static func checkedBody(of frame: UnsafeRawBufferPointer) throws(MalformedBytes) -> ByteReader {
+        var reader = ByteReader(frame)
+        let checksum = try reader.read(UInt32.self)
+        guard CRC32C.of(UnsafeRawBufferPointer(rebasing: frame[4...])) == checksum else {
+            throw MalformedBytes("a frame's checksum is wrong")
+        }
+        return reader
     }
 
     private static func decode(
@@ -426,6 +442,7 @@ public enum WireCodec {
             let run = try reader.read(UInt64.self)
             return .suspicion(of: node, run: run, isLost: try reader.read(UInt8.self) != 0)
         case .guest: return .guest(GuestMessage(group, try GuestMessage.Body(&reader)))
+        case .copy: return .copy(CopyMessage(group, try CopyMessage.Body(&reader, group: group, key: key)))
         case .quarantine: return .quarantine(try TailTransfer(&reader))
         case .clients: return .clients(try ClientReport(&reader))
         case .logReport: return .logReport(try LogReport(&reader))
@@ -567,12 +584,12 @@ public enum WireCodec {
         case .forward, .forwarded, .snapshot, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs,
             .snapshotBlocksWanted, .snapshotBlocks, .snapshotWanted, .checkpointWanted, .stateDigest, .writesRefused,
             .question, .answer, .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted,
-            .report, .clients, .history:
+            .report, .clients, .history, .copy:
             throw MalformedBytes("not a replica's message")
         }
     }
 
-    private static func entry(
+    static func entry(
         _ reader: inout ByteReader, group: GroupID, key: HashKey
     ) throws(MalformedBytes) -> Entry {
         let index = try reader.read(UInt64.self)

@@ -20,6 +20,8 @@ package final class BulkTraffic: CorePart {
 
     /// Tells markers from the questions of `AwaitedAnswer`.
     private static let markerBit: UInt64 = 1 << 63
+    /// For so long after a copy had to begin again, it is called outrun while its writers are slowed as far as they may be.
+    private static let outrunMemory = Nanoseconds.seconds(60)
 
     private let disks: DiskWatch
     private var links: [Link] = []
@@ -160,25 +162,41 @@ package final class BulkTraffic: CorePart {
         if self.links.contains(where: { !$0.incoming.isIdle }) { self.announceFilling() }
         for link in self.links {
             guard let peer = self.roster.peers.first(where: { $0.member.node == link.node }), !peer.isSuspected,
-                link.outgoing.isBusy(now: self.now)
+                link.outgoing.isBusy(now: self.now) || self.table.groups.contains(where: { $0.lent[peer.member] != nil })
             else {
                 link.gauge = CatchUpGauge()
                 continue
             }
             var (groups, bytes, hasLostLog) = (0, 0, false)
             for group in self.table.groups where group.replica.isBehind(peer.member) {
-                let transfer = group.outgoing.first { $0.to == peer.member }
-                let index = transfer?.mark.index ?? group.replica.matchIndex(of: peer.member)
                 groups += 1
-                bytes += transfer?.bytesLeft ?? 0
-                // The log will not go at the snapshot's limited rate.
-                if transfer == nil || self.configuration.maxRebuildRate == nil {
-                    bytes += group.replica.estimatedBytes(after: index)
-                }
-                if transfer?.offset ?? 0 > 0, index < group.replica.log.baseIndex { hasLostLog = true }
+                bytes += self.bytesLeft(of: group, for: peer.member)
+                if self.hasLostLog(of: group, for: peer.member) { hasLostLog = true }
             }
             link.gauge.sample(groups: groups, bytesLeft: bytes, hasLostLog: hasLostLog, now: self.now)
         }
+    }
+
+    private func bytesLeft(of group: Group, for member: MemberID) -> Int {
+        if let copy = group.lent[member] {
+            return Int(copy.progress.bytesLeft) + group.replica.estimatedBytes(after: copy.progress.lastIndex)
+        }
+        guard let transfer = group.outgoing.first(where: { $0.to == member }) else {
+            return group.replica.estimatedBytes(after: group.replica.matchIndex(of: member))
+        }
+        // The log will not go at the snapshot's limited rate.
+        guard self.configuration.maxRebuildRate == nil else { return transfer.bytesLeft }
+        return transfer.bytesLeft + group.replica.estimatedBytes(after: transfer.mark.index)
+    }
+
+    /// Whether the log has let go of entries before the member had them, so that its copy has to begin again.
+    private func hasLostLog(of group: Group, for member: MemberID) -> Bool {
+        guard group.lent[member] == nil else {
+            return group.lent.outrun.map { $0.member == member && self.now - $0.at < Self.outrunMemory } ?? false
+                && group.lent.pressure == 1
+        }
+        guard let transfer = group.outgoing.first(where: { $0.to == member }) else { return false }
+        return transfer.offset > 0 && transfer.mark.index < group.replica.log.baseIndex
     }
 
     func checkInvariants() throws(BrokenInvariant) {

@@ -75,6 +75,10 @@ final class Group: Entrance {
     var lastEffectiveIndex: LogIndex = 0
     var checkpoint = Checkpointer()
     var incoming: IncomingSnapshot?
+    /// The copy that this replica is making, and those that its peers are making.
+    var copying: IncomingCopy?
+    var lent = LentCopies()
+    var brake = WriteBrake()
     /// Its snapshot file is bad, and something is done about it.
     var healing: SnapshotHealing? {
         didSet { self.replica.isReluctant = self.isRebuildingState }
@@ -187,9 +191,17 @@ final class Group: Entrance {
             && self.checkpoint.running == nil && self.checkpoint.pending.isEmpty && self.bound.failures == 0
             && self.bound.closedAt == nil
             && self.incoming == nil && self.outgoing.isEmpty && self.withheld.isEmpty
+            && self.copying == nil && self.lent.isIdle && !self.brake.isEngaged
             && self.healing == nil && self.holes == nil && self.divergence == nil && self.isPlacementSettled
             && !self.hasBadPages && self.crashGuard?.needsReadIndex != true
     }
+    var newestSnapshot: LendableSnapshot? {
+        guard let mark = self.checkpoint.durable else { return nil }
+        let size = self.paged?.size ?? self.checkpoint.durableSize
+        return LendableSnapshot(mark: mark, standing: self.checkpoint.standing, size: UInt64(size))
+    }
+    /// The snapshots whose files peers need.
+    var wantedSnapshots: [LogIndex] { self.outgoing.map(\.mark.index) + self.lent.keptSnapshots }
     /// Some pages of its state cannot be read from the disk. All else is served, and the log applied.
     var hasBadPages: Bool { self.paged?.stored?.isDamaged ?? false }
     /// Bytes of memory that a checkpoint would let go, beyond those of the last one.
@@ -200,6 +212,13 @@ final class Group: Entrance {
     var isSound: Bool { self.hasState && self.replica.isWhole }
     /// Sound, or only halted. Every way out of a halt needs a leader, and there may be no other.
     var canLead: Bool { self.isSound || self.halt != nil && self.replica.isWhole }
+
+    /// A detached replica keeps only the entries that have to follow a snapshot under way into the journal.
+    func forgetAppliedEntries() {
+        let firstPending = self.checkpoint.pending.first?.mark.index ?? .max
+        let needed = min(self.appliedIndex, self.checkpoint.running?.index ?? .max, firstPending)
+        self.replica.forget(through: max(needed, 1) - 1)
+    }
 }
 
 /// A snapshot on its way from the leader.

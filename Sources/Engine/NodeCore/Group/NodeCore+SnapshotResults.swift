@@ -45,6 +45,10 @@ extension NodeCore {
             self.state.healer.snapshotRepairFailed(group, index: index)
         case .lent(let group, let index, let offset, let bytes, let member):
             self.state.sender.snapshotLent(group, index: index, offset: offset, bytes: bytes, for: member)
+        case .spooled(let group, let number, let failure):
+            self.state.fetcher.spoolWritten(group, number: number, hasFailed: failure != nil)
+        case .unspooled(let group, let number, let bytes):
+            self.state.fetcher.spoolRead(group, number: number, bytes: bytes)
         }
     }
 }

@@ -192,8 +192,8 @@ package final class HealthSurvey: CorePart {
     }
 
     private var isWhole: Bool {
-        self.table.groups.allSatisfy { $0.isSound && $0.incoming == nil } && !self.contents.lacksContents
-            && self.book.hasSupervisedCopies(self.me)
+        self.table.groups.allSatisfy { $0.isSound && $0.incoming == nil && $0.copying == nil }
+            && !self.contents.lacksContents && self.book.hasSupervisedCopies(self.me)
     }
 
     /// Only the subject counts, so another node's fault keeps no condition open.

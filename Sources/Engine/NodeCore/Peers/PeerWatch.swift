@@ -346,7 +346,7 @@ extension PeerWatch {
         case .forwarded, .snapshotReply, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .answer,
             .suspicion, .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients,
-            .history:
+            .history, .copy:
             return false
         }
     }
@@ -372,7 +372,7 @@ extension PeerWatch {
             self.heard(self.roster.peers[at].member.node, beat, at: self.now, isDatagram: false)
         case .forward, .snapshot, .advanceTime, .copies, .copiesReply, .transfer, .runs, .snapshotBlocksWanted,
             .snapshotBlocks, .snapshotWanted, .checkpointWanted, .writesRefused, .stateDigest, .question, .suspicion,
-            .nodes, .contradiction, .guest, .quarantine, .logReport, .reportWanted, .report, .clients,
+            .nodes, .contradiction, .guest, .quarantine, .logReport, .copy, .reportWanted, .report, .clients,
             .history:
             break
         }

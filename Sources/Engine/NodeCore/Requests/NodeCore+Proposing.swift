@@ -73,6 +73,7 @@ extension NodeCore {
         group.awaitsRoom = false
         guard !self.disks.hasSmallSet(group), !self.desk.holds.bars(group) else { return }
         if group.evicts, group.queue.isEmpty { _ = self.memory.makeRoom(in: group) }
+        guard !group.brake.holds(now: self.now) else { return }
         while !group.queue.isEmpty {
             let isIdle =
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
@@ -114,6 +115,7 @@ extension NodeCore {
                     into: &group.effects)
             else { return }
             group.proposedIndex = index
+            group.brake.charge(payload.count, now: self.now)
             if group.evicting != nil { group.pendingMemory.proposed(memory, at: index) }
             for _ in 0..<count {
                 let block = group.queue.removeFirst()

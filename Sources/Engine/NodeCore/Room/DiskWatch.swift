@@ -303,7 +303,9 @@ extension DiskWatch {
         let members = group.replica.membership
         guard members.voters.contains(where: self.roster.isAway) || self.hasSmallSet(group) else { return false }
         func isAble(_ member: MemberID) -> Bool {
-            guard member != self.configuration.me else { return self.disk.isWell && group.incoming == nil }
+            guard member != self.configuration.me else {
+                return self.disk.isWell && group.incoming == nil && group.copying == nil
+            }
             return !self.roster.isAway(member) && !group.replica.isBehind(member) && !group.replica.cannotWrite(member)
         }
         guard let record = self.catalog.records.ofAppointed(group.id) else { return !Quorum.decides(members, isAble) }

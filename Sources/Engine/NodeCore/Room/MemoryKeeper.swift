@@ -182,7 +182,7 @@ package final class MemoryKeeper: CorePart {
     /// From then on a space whose log grows is looked after at each tick.
     var areLogsLong: Bool { self.budget.logs >= self.configuration.maxLogBytes / 4 }
 
-    func hasRoomForCopies(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
+    func hasRoomForOldPeers(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
 
     func checkInvariants() throws(BrokenInvariant) {
         for group in self.table.groups {

@@ -4,6 +4,9 @@ package enum CoverageMark: UInt8, CaseIterable, Sendable {
     case holesFilled, holesUnrecoverable, entriesDiscarded, journalRepaired, snapshotRepaired, logClosed, groupAttached
     case batchCutForLog, stateRebuilt, snapshotUnconfirmed, commandSkipped
 
+    // Copies.
+    case copyChangedSource, copyOutlastedLeader, spoolApplied, spoolAppliedWithoutJournal
+
     // Nodes and members.
     case diskLost, diskRestored, runBehind, copyDeleted, droppedWhileAway, takeoverAfterRestoration
     case outsiderAppoints, chunksOwedWhileCutOff
@@ -41,6 +44,7 @@ extension NodeEvent {
         case .journalRepaired: .journalRepaired
         case .snapshotRepaired: .snapshotRepaired
         case .logClosed: .logClosed
+        case .appliesSpool: .spoolAppliedWithoutJournal
         case .attached: .groupAttached
         case .divergenceEnded: .stateRebuilt
         case .snapshotUnconfirmed: .snapshotUnconfirmed

@@ -125,6 +125,8 @@ package enum NodeEvent: Sendable {
     case detached(GroupID)
     /// A snapshot at this index is durable, and the journal goes on after it.
     case attached(GroupID, LogIndex)
+    /// A copy's spool is so long that the replica takes it without its journal, until it is `attached` again.
+    case appliesSpool(GroupID, bytes: Int)
     /// This node was removed while it was cut off: it ends.
     case removed
     /// No heartbeat of a node comes as a datagram, and its answers on the data connection take their place; or they come again.

@@ -71,6 +71,16 @@ package final class NodeRoster {
         if self.isWithinReach(node) { self.effects.messages.append((node, .guest(GuestMessage(group, body)))) }
     }
 
+    /// Whether this node's program and the peer's both know `CopyMessage`.
+    func drivesCopies(with node: NodeID) -> Bool {
+        guard let at = self.place(ofPeer: node) else { return false }
+        return min(self.configuration.version, self.peers[at].version) >= Feature.drivenCopies.version
+    }
+
+    func send(_ body: CopyMessage.Body, ofCopyOf group: GroupID, to node: NodeID) {
+        self.effects.messages.append((node, .copy(CopyMessage(group, body))))
+    }
+
     /// After this long a question to a leader is asked again. A primary's answer needs a confirmation first.
     var patienceForAnswer: Nanoseconds { .milliseconds(500) + 8 * self.roundTrip }
 

@@ -130,6 +130,7 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.reached(entry, now: self.now, journalBytes: self.journal.bytes)
         // One at a time: where the disk is so slow that the last is not done, this one is left out.
         guard group.checkpoint.running == nil, group.crashGuard?.awaitsSkipEntry != true else { return }
+        guard !self.isDeepInSpool(group) else { return }
         // A state that is made anew has to show itself at one checkpoint; no other is to be under way then, unless
         // others wait there for a third opinion: without it they would never come to this replica's checkpoint.
         if let divergence = group.divergence, entry.index < divergence.index,
@@ -272,38 +273,36 @@ package final class CheckpointWriter: CorePart {
     }
 
     /// Bytes of log before a snapshot that are kept for peers and the archive at most.
-    private func keptBytes(of group: Group) -> Int {
+    func keptBytes(of group: Group) -> Int {
         min(self.configuration.checkpointBytes * 2, self.memory.maxLogBytes(of: group) / 4)
     }
 
-    /// Whether a snapshot on its way to a peer may take its time: the log that follows it is far from being too long to keep. Else the
-    /// peer would need the next one as soon as it had this, for ever.
-    func keepsLogForPeers(_ id: GroupID) -> Bool {
-        self.table.groups[id].map { $0.replica.log.memoryBytes < self.keptBytes(of: $0) / 2 } ?? false
-    }
-
-    /// A copy that is catching up finds all that follows its snapshot, or under load it would need the next as soon as it had
-    /// this one. That log goes before it can hold up a write.
+    /// A peer of release 0.9.0 has no spool. So it must find all that follows its snapshot in this log, or under load it would
+    /// need the next snapshot as soon as it had this one. That log goes before it can hold up a write.
     func compactLog(of group: Group, at mark: SnapshotMark) {
         let usual = self.compactionIndex(of: group, mark)
         var index = usual
         for peer in self.roster.peers
-        where !peer.isSuspected && group.replica.isBehind(peer.member) && self.memory.hasRoomForCopies(group) {
+        where !self.roster.drivesCopies(with: peer.member.node) && !peer.isSuspected
+            && group.replica.isBehind(peer.member) && self.memory.hasRoomForOldPeers(group)
+        {
             let snapshot = group.outgoing.first { $0.to == peer.member && $0.hasBegun }?.mark.index
             let reached = snapshot ?? group.replica.matchIndex(of: peer.member)
             if reached >= group.replica.log.baseIndex, reached > 0 { index = min(index, reached) }
         }
-        group.bound.keepsLogForCopies = index < usual
+        group.bound.keepsLogForOldPeers = index < usual
         group.replica.compact(through: index, mark: mark)
     }
 
     /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a
     /// snapshot for both. Every replica keeps what is not archived yet, since any may lead next.
     private func compactionIndex(of group: Group, _ mark: SnapshotMark) -> LogIndex {
-        var wanted = mark.index
+        var wanted = group.lent.all.reduce(mark.index) { min($0, $1.progress.lastIndex) }
         if group.isLeader {
             for peer in self.roster.peers
-            where peer.isConnected && group.placement?.holders.contains(peer.member.node) ?? true {
+            where peer.isConnected && group.lent[peer.member] == nil
+                && group.placement?.holders.contains(peer.member.node) ?? true
+            {
                 let snapshot = group.outgoing.first { $0.to == peer.member }?.mark.index
                 wanted = min(wanted, snapshot ?? group.replica.matchIndex(of: peer.member))
             }
@@ -358,7 +357,7 @@ package final class CheckpointWriter: CorePart {
     /// transfer that began anew with each checkpoint might never end. They go when their transfers have ended, one way or
     /// another. What came between such a one and the newest is nobody's.
     func removeObsoleteSnapshots(of group: Group, below index: LogIndex) {
-        group.checkpoint.makeObsolete(below: index, sending: group.outgoing)
+        group.checkpoint.makeObsolete(below: index, keeping: group.wantedSnapshots)
         self.effects.obsoleteSnapshots.append((group.id, below: index, keeping: group.checkpoint.keptSnapshots))
     }
 
@@ -398,10 +397,8 @@ extension CheckpointWriter {
             self.effects.events.append(.detached(group.id))
         }
         guard group.replica.isDetached, group.hasState else { return }
-        let first = group.checkpoint.pending.first?.mark.index ?? .max
-        let needed = min(group.appliedIndex, group.checkpoint.running?.index ?? .max, first)
-        group.replica.forget(through: max(needed, 1) - 1)
-        guard self.disks.disk.isWell, !group.isMidEntry else { return }
+        group.forgetAppliedEntries()
+        guard self.disks.disk.isWell, !group.isMidEntry, !self.isDeepInSpool(group) else { return }
         guard let mark = group.checkpoint.durable, mark.index == group.replica.log.baseIndex,
             mark.index == group.appliedIndex
         else { return self.snapshotApplied(of: group) }
@@ -409,6 +406,13 @@ extension CheckpointWriter {
         // applied without a leader, and there may be no leader without this replica's vote.
         self.effects.records.append(.snapshot(group.id, mark, group.checkpoint.standing))
         self.considerAttaching(group, after: mark)
+    }
+
+    /// A detached replica is taking a copy's spool, and so much is left that a snapshot would be outdated before it is written.
+    private func isDeepInSpool(_ group: Group) -> Bool {
+        guard group.replica.isDetached, let copy = group.copying, copy.isInstalled else { return false }
+        return copy.confirmedTerm == group.replica.term
+            && copy.spool.unreadBytes > self.memory.maxLogBytes(of: group) / 8
     }
 
     /// A snapshot that counts is durable.

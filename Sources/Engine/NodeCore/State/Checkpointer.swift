@@ -54,7 +54,7 @@ struct Checkpointer {
     var reservedUntil = Instant(nanoseconds: 0)
     /// The newest snapshot that the journal durably names, or 0.
     private(set) var namedIndex: LogIndex = 0
-    /// Snapshot files before this index are obsolete, except those that are being sent to peers.
+    /// Snapshot files before this index are obsolete, except those that peers need.
     private(set) var obsoleteBelow: LogIndex = 0
     private(set) var keptSnapshots: [LogIndex] = []
 
@@ -139,10 +139,10 @@ struct Checkpointer {
 
     mutating func journalled(_ index: LogIndex) { self.namedIndex = max(self.namedIndex, index) }
 
-    mutating func makeObsolete(below index: LogIndex, sending transfers: [OutgoingSnapshot]) {
+    mutating func makeObsolete(below index: LogIndex, keeping wanted: [LogIndex]) {
         self.obsoleteBelow = index
         self.keptSnapshots = []
-        for sent in transfers.map(\.mark.index) where sent < index && !self.keptSnapshots.contains(sent) {
+        for sent in wanted where sent < index && !self.keptSnapshots.contains(sent) {
             self.keptSnapshots.append(sent)
         }
     }

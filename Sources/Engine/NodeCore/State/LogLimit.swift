@@ -21,8 +21,8 @@ struct LogBound {
     var lacksDisksSince: Instant?
     /// The log is long, and this node fails to shorten it. Another leader might succeed.
     var isStuck = false
-    /// It is longer than usual, for a copy that is catching up.
-    var keepsLogForCopies = false
+    /// It is longer than usual, for a peer of release 0.9.0 that is catching up.
+    var keepsLogForOldPeers = false
 
     func isRefusedByLeader(now: Instant) -> Bool { self.refusedUntil.map { now < $0 } ?? false }
     func refusesWrites(now: Instant) -> Bool { self.closedAt != nil || self.isRefusedByLeader(now: now) }
@@ -36,7 +36,7 @@ struct LogBound {
 ///
 /// | log in memory | what happens |
 /// |---|---|
-/// | five eighths of the limit | what is kept for a copy that is catching up goes |
+/// | five eighths of the limit | writers are slowed, more and more (`WriteBrake`); what is kept for a peer of release 0.9.0 goes |
 /// | three quarters | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
 /// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
 /// | the limit | nothing is taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
@@ -61,7 +61,7 @@ final class LogLimit: CorePart {
     func refusesWrites(_ group: Entrance) -> Bool { group.bound.refusesWrites(now: self.now) }
 
     func superviseLog(of group: Group) {
-        if group.bound.keepsLogForCopies, !self.memory.hasRoomForCopies(group), group.isSound,
+        if group.bound.keepsLogForOldPeers, !self.memory.hasRoomForOldPeers(group), group.isSound,
             let mark = group.checkpoint.durable, mark.index <= group.appliedIndex
         {
             self.checkpoints.compactLog(of: group, at: mark)
@@ -70,6 +70,7 @@ final class LogLimit: CorePart {
         let limit = self.memory.maxLogBytes(of: group)
         // A closed log has to take a new leader's first entry, or nobody reads: also when others have gone on to their floors.
         group.replica.share(log: limit + limit / 4)
+        self.pressOnWriters(of: group, fullness: Double(bytes) / Double(limit))
         let isClosed = bytes >= limit - limit / 8
         if isClosed != (group.bound.closedAt != nil) {
             group.bound.closedAt = isClosed ? self.now : nil
@@ -95,6 +96,13 @@ final class LogLimit: CorePart {
         if let full = group.bound.fullAt, self.now - full >= Self.patience { self.snapshotAnywhere(group) }
         group.bound.isStuck =
             group.bound.failures >= 2 || group.bound.closedAt.map { self.now - $0 >= 2 * Self.patience } ?? false
+    }
+
+    /// The pressure of the log rises from nothing at five eighths of its limit to its height at seven eighths.
+    private func pressOnWriters(of group: Group, fullness: Double) {
+        let ofLog = min(1, max(0, (fullness - 5.0 / 8) * 4))
+        let mayPress = group.isLeader && group.id != .system
+        group.brake.press(mayPress ? max(ofLog, group.lent.pressure) : 0, now: self.now)
     }
 
     /// A disk did not take a snapshot, and there is room yet. The next checkpoint comes only with news: without this a quiet

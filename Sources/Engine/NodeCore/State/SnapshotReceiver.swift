@@ -24,28 +24,27 @@ package final class SnapshotReceiver: CorePart {
     private let healer: SnapshotHealer
     private let judge: StateJudge
     private let sender: SnapshotSender
+    private let fetcher: CopyFetcher
 
     init(
         _ table: GroupTable, journal: JournalBatcher, disks: DiskWatch, memory: MemoryKeeper, tails: TailKeeper,
         bulk: BulkTraffic, checkpoints: CheckpointWriter, loader: StateLoader, healer: SnapshotHealer,
-        judge: StateJudge, sender: SnapshotSender
+        judge: StateJudge, sender: SnapshotSender, fetcher: CopyFetcher
     ) {
         (self.journal, self.disks, self.memory, self.tails) = (journal, disks, memory, tails)
         (self.bulk, self.checkpoints, self.loader, self.healer) = (bulk, checkpoints, loader, healer)
         (self.judge, self.sender) = (judge, sender)
+        self.fetcher = fetcher
         super.init(table)
     }
 
     func superviseSnapshots(of group: Group) {
         self.sender.superviseSending(of: group)
         // One that gives a group its state back may be older than what the journal named last.
-        if group.incoming == nil,
-            group.checkpoint.keptSnapshots.contains(where: { kept in !group.outgoing.contains { $0.mark.index == kept }
-            })
-        {
+        if group.incoming == nil, !group.checkpoint.keptSnapshots.allSatisfy({ group.wantedSnapshots.contains($0) }) {
             self.checkpoints.removeObsoleteSnapshots(of: group, below: group.checkpoint.obsoleteBelow)
         }
-        if let incoming = group.incoming, incoming.machine == nil, !incoming.isStaging,
+        if let incoming = group.incoming, incoming.machine == nil, !incoming.isStaging, group.copying == nil,
             self.roster.silence(of: incoming.from.node, since: incoming.lastHeard) > .seconds(10)
         {
             group.incoming = nil
@@ -61,7 +60,7 @@ package final class SnapshotReceiver: CorePart {
         guard self.disks.disk.isWell, let group = self.table.wake(piece.group) else { return }
         let isTaken =
             piece.term == 0
-            ? self.borrows(piece.mark, group)
+            ? self.fetcher.accepts(piece, in: group) || self.borrows(piece.mark, group)
             : group.replica.acceptSnapshot(from: member, term: piece.term, now: self.now, into: &group.effects)
         guard isTaken else { return }
         if piece.mark.index > group.replica.commitIndex, piece.mark.index < group.indexPastHalt ?? 0 { return }
@@ -69,6 +68,10 @@ package final class SnapshotReceiver: CorePart {
             // Had already, by log or by an earlier transfer; where the disk has not all of it yet, it is asked again.
             guard group.replica.durableIndex >= piece.mark.index else { return }
             self.loader.reply(.installed, to: member, group: group.id, index: piece.mark.index, nextOffset: piece.size)
+            return
+        }
+        // A copy stays with its snapshot and its source. Other senders stop when they hear of its progress.
+        if let copy = group.copying, piece.mark != copy.mark || piece.size != copy.size || member != copy.source {
             return
         }
         if let incoming = group.incoming, incoming.machine != nil || incoming.isStaging {
@@ -82,7 +85,8 @@ package final class SnapshotReceiver: CorePart {
         if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
             return
         }
-        if group.incoming?.mark != piece.mark || group.incoming?.size != piece.size || piece.offset == 0 {
+        let beginsAgain = piece.offset == 0 && group.copying == nil
+        if group.incoming?.mark != piece.mark || group.incoming?.size != piece.size || beginsAgain {
             guard piece.offset == 0 else {
                 self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: 0)
                 return
@@ -90,6 +94,7 @@ package final class SnapshotReceiver: CorePart {
             group.incoming = IncomingSnapshot(
                 mark: piece.mark, from: member, term: piece.term, size: piece.size, lastHeard: self.now,
                 standing: piece.standing == .confirmed ? .confirmed : .lent)
+            self.fetcher.considerBeginning(with: piece, from: member, in: group)
         }
         if replacesState { group.incoming?.replacesState = true }
         group.incoming?.lastHeard = self.now
@@ -134,6 +139,7 @@ package final class SnapshotReceiver: CorePart {
             return
         }
         group.incoming = nil
+        self.fetcher.end(copyOf: group)
     }
 
     /// Whether a snapshot that no leader sends is to be taken: it is of this very log, and covers holes of it, or the
@@ -196,6 +202,9 @@ package final class SnapshotReceiver: CorePart {
         {
             return self.healer.snapshotUnreadable(id, number: number, reason: "a majority has another state there")
         }
+        if let copy = group.copying, copy.mark == incoming.mark, digest != copy.digest ?? digest {
+            return self.healer.snapshotUnreadable(id, number: number, reason: "it has not the digest that was announced")
+        }
         self.install(incoming, machine: machine, sessions: sessions, digest: digest, in: group)
     }
 
@@ -242,6 +251,7 @@ package final class SnapshotReceiver: CorePart {
                 group: group.id, index: incoming.mark.index, nextOffset: incoming.size, verdict: .installed)
             self.journal.sendWhenDurable(.snapshotReply(reply), to: incoming.from.node)
             self.tails.answerFromSession(of: group)
+            self.fetcher.installed(incoming.mark, in: group)
         }
         if group.checkpoint.durable?.index == incoming.mark.index { group.checkpoint.pages = group.paged?.stored }
         self.healer.healed(group, by: incoming.mark)

@@ -11,7 +11,7 @@ struct OutgoingSnapshot {
     var size: UInt64
     /// Since when an answer is due.
     var since: Instant
-    /// Asked for to cover holes of the peer's log: sent by whoever has it, in the name of no leader.
+    /// Asked for by the peer, for a copy or to cover holes of its log: sent by whoever has it, in the name of no leader.
     var isLent: Bool
     /// The peer's log ends before the leader's begins.
     var isBehind: Bool
@@ -23,6 +23,8 @@ struct OutgoingSnapshot {
     var silences: Int = 0
     /// The group's applied index when the last piece was read.
     var appliedIndex: LogIndex = 0
+    /// A paced transfer reads its next piece no earlier.
+    var pacedUntil = Instant(nanoseconds: 0)
     /// The peer found what it had received damaged.
     var wasDamaged: Bool = false
 
@@ -30,9 +32,13 @@ struct OutgoingSnapshot {
 }
 
 /// The leader sends its newest snapshot to a replica whose log ends before the leader's begins: a piece at a time, each in
-/// its turn (`BulkTraffic`).
+/// its turn (`BulkTraffic`). The replica's replies say where to go on, and it may turn to another sender (`CopyFetcher`).
 package final class SnapshotSender: CorePart {
     private static let maxSilences: Int = 5
+    /// While clients write, a snapshot above this size goes no faster than this many bytes a second. That fills a link of
+    /// 1 Gbit/s. On a faster one, full speed would take two thirds of their rate.
+    private static let pacedSize: UInt64 = 256 << 20
+    private static let pace: UInt64 = 128 << 20
 
     private let bulk: BulkTraffic
     private let checkpoints: CheckpointWriter
@@ -48,7 +54,9 @@ package final class SnapshotSender: CorePart {
 
     /// - Parameter isBehind: the member cannot follow without a snapshot, so one that lacks a lost page is better than none.
     func beginSending(_ group: Group, to member: MemberID, isBehind: Bool = false, isLent: Bool = false) {
-        guard let mark = group.checkpoint.durable, self.judge.mayLend(mark.index, of: group) else {
+        // A peer that is making a copy says when it has ended.
+        guard group.lent[member] == nil else { return }
+        guard let newest = group.newestSnapshot, self.judge.mayLend(newest.mark.index, of: group) else {
             // Our own file is bad, or in doubt. A new one comes sooner by a checkpoint than by waiting.
             if group.healing != nil, group.hasState { group.checkpoint.isWanted = true }
             return self.withhold(group, from: member)
@@ -56,10 +64,23 @@ package final class SnapshotSender: CorePart {
         group.outgoing.removeAll { $0.to == member }
         group.outgoing.append(
             OutgoingSnapshot(
-                to: member, mark: mark, standing: group.checkpoint.standing,
-                size: UInt64(group.paged?.size ?? group.checkpoint.durableSize), since: self.now, isLent: isLent,
-                isBehind: isBehind))
+                to: member, mark: newest.mark, standing: newest.standing, size: newest.size, since: self.now,
+                isLent: isLent, isBehind: isBehind))
         self.awaitTurn(group, group.outgoing.count - 1)
+    }
+
+    /// Goes on with a peer's copy, unless it does so already.
+    func lend(_ snapshot: LendableSnapshot, of group: Group, from offset: UInt64, to member: MemberID) {
+        guard !group.outgoing.contains(where: { $0.to == member }) else { return }
+        group.outgoing.append(
+            OutgoingSnapshot(
+                to: member, mark: snapshot.mark, standing: snapshot.standing, size: snapshot.size, since: self.now,
+                isLent: true, isBehind: true, offset: offset, hasBegun: true))
+        self.awaitTurn(group, group.outgoing.count - 1)
+    }
+
+    func stopSending(_ group: Group, to member: MemberID) {
+        if let at = group.outgoing.firstIndex(where: { $0.to == member }) { self.endSending(group, at) }
     }
 
     /// There is no good snapshot to send: in a second it is looked for again. Without the pause:
@@ -85,20 +106,28 @@ package final class SnapshotSender: CorePart {
     func readPiece(of group: Group, atMost limit: Int, for member: MemberID) -> Bool {
         guard let at = group.outgoing.firstIndex(where: { $0.to == member }) else { return false }
         var transfer = group.outgoing[at]
-        // While clients write, a large snapshot is limited to 64 MiB a second. At full speed it took two thirds of their rate.
-        let isPaced =
-            transfer.size > 256 << 20 && group.appliedIndex > transfer.appliedIndex
-            && self.checkpoints.keepsLogForPeers(group.id)
+        let isPaced = transfer.size > Self.pacedSize && group.appliedIndex > transfer.appliedIndex
+        let start = isPaced ? max(self.now, transfer.pacedUntil) : self.now
         // After a silence, the least will do to ask where the peer is.
         let bytes = transfer.silences > 0 ? BulkAccount.smallestPiece : limit
+        transfer.pacedUntil = start + .seconds(1) * UInt64(bytes) / Self.pace
+        if !transfer.hasBegun { self.tellDigest(at: transfer.mark.index, of: group, to: member) }
         (transfer.hasBegun, transfer.awaitsTurn) = (true, false)
         (transfer.since, transfer.appliedIndex) = (self.now, group.appliedIndex)
         group.outgoing[at] = transfer
         self.effects.snapshots.append(
             .read(
-                group.id, index: transfer.mark.index, offset: transfer.offset, to: member,
-                delay: isPaced ? .seconds(1) * UInt64(bytes) / (64 << 20) : 0, atMost: bytes))
+                group.id, index: transfer.mark.index, offset: transfer.offset, to: member, delay: start - self.now,
+                atMost: bytes))
         return true
+    }
+
+    /// By the digest, the peer can ask other nodes for the same snapshot.
+    private func tellDigest(at index: LogIndex, of group: Group, to member: MemberID) {
+        guard self.roster.drivesCopies(with: member.node), let own = group.digests[self.configuration.me, index] else {
+            return
+        }
+        self.effects.messages.append((member.node, .stateDigest(own)))
     }
 
     /// A stretch of a file was read for a peer; nil where that file is gone or damaged.
@@ -113,6 +142,7 @@ package final class SnapshotSender: CorePart {
             group.outgoing[at].isBehind && offset < size && group.hasBadPages && group.healing?.hasNoSource ?? false
         guard let bytes = bytes ?? (isLost ? PageGathering.lostPage : nil) else {
             self.healer.snapshotRotten(id, index: index, reason: "its file cannot be read")
+            group.lent[member]?.isUnreadable = true
             self.endSending(group, at)
             return self.withhold(group, from: member)
         }
@@ -143,6 +173,7 @@ package final class SnapshotSender: CorePart {
             self.awaitTurn(group, at)
         case .damaged:
             // In our own file. The next checkpoint takes its place.
+            group.lent[member]?.isUnreadable = true
             self.endSending(group, at)
             self.withhold(group, from: member)
             group.checkpoint.isWanted = true
@@ -150,7 +181,10 @@ package final class SnapshotSender: CorePart {
                 group.id, index: reply.index, reason: "node \(member) found what it was sent damaged")
         case .installed:
             self.endSending(group, at)
-            group.replica.snapshotDelivered(to: member, index: reply.index, now: self.now, into: &group.effects)
+            // A copy goes on with its spool, whose entries are not to be sent again.
+            if group.lent[member] == nil {
+                group.replica.snapshotDelivered(to: member, index: reply.index, now: self.now, into: &group.effects)
+            }
             self.effects.events.append(.snapshotSent(group.id, reply.index, to: member.node))
         }
     }

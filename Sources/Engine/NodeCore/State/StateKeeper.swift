@@ -7,6 +7,8 @@ package final class StateKeeper {
     let logLimit: LogLimit
     package let sender: SnapshotSender
     package let receiver: SnapshotReceiver
+    let fetcher: CopyFetcher
+    let lender: CopyLender
     let holes: HoleFiller
     package let scrub: RotRepairer
     package let rewinder: Rewinder
@@ -23,10 +25,13 @@ package final class StateKeeper {
         self.logLimit = LogLimit(table, disks: disks, memory: memory, checkpoints: self.checkpoints, judge: self.judge)
         self.sender = SnapshotSender(
             table, bulk: bulk, checkpoints: self.checkpoints, healer: self.healer, judge: self.judge)
+        self.fetcher = CopyFetcher(table, journal: journal, disks: disks, memory: memory, checkpoints: self.checkpoints)
+        self.lender = CopyLender(
+            table, disks: disks, bulk: bulk, checkpoints: self.checkpoints, judge: self.judge, sender: self.sender)
         self.receiver = SnapshotReceiver(
             table, journal: journal, disks: disks, memory: memory, tails: tails, bulk: bulk,
             checkpoints: self.checkpoints, loader: self.loader, healer: self.healer, judge: self.judge,
-            sender: self.sender)
+            sender: self.sender, fetcher: self.fetcher)
         self.holes = HoleFiller(table, book: book)
         self.scrub = RotRepairer(table, book: book, proof: proof, tails: tails, healer: self.healer)
         self.rewinder = Rewinder(

@@ -110,7 +110,8 @@ package struct ChunkPage: Hashable, Sendable {
         return (garbage, missing)
     }
 
-    private func isOver(_ name: ChunkName) -> Bool {
+    /// Whether the chunk is named, or never will be.
+    func isOver(_ name: ChunkName) -> Bool {
         if let holder = self.holders.first(where: { $0.writer == name.writer }) { return name.number < holder.settled }
         return name.writer <= self.lastWriter
     }

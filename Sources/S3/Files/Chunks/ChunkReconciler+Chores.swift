@@ -29,7 +29,7 @@ extension ChunkReconciler {
         } else if self.isWhole(for: placement), placement.next.contains(self.me), !placement.whole.contains(self.me) {
             steps.append(.send(.whole(self.me, version: placement.version)))
         }
-        steps += self.commandsForAbsentWriters(header, view, disk, now).map { .send($0) }
+        steps += self.commandsForAbsentWriters(header, view, now).map { .send($0) }
         if header.isReleasing { steps.append(.send(.release)) }
         return steps
     }
@@ -41,7 +41,7 @@ extension ChunkReconciler {
     ///
     /// If the writer was only cut off, the state refuses what it had in progress and accepts what it writes afterwards.
     private mutating func commandsForAbsentWriters(
-        _ header: ChunkPage, _ view: ContentsView, _ disk: some ChunkInventory, _ now: Instant
+        _ header: ChunkPage, _ view: ContentsView, _ now: Instant
     ) -> [FilesCommand] {
         var commands: [FilesCommand] = []
         var awaySince: [UInt32: Instant] = [:]
@@ -53,9 +53,7 @@ extension ChunkReconciler {
             let node = holder.member.node.rawValue
             if view.agreedVersion >= Feature.mountSessions.version, !header.placement.members.contains(holder.member) {
                 commands.append(.dismiss(node: node, writer: holder.writer))
-            } else if let last = disk.stored(in: self.group)?.last(where: { $0.writer == holder.writer })?.number,
-                last >= holder.settled, last < .max
-            {
+            } else if let last = self.comparer.lastAwaitingName(of: holder.writer), last >= holder.settled, last < .max {
                 commands.append(.settle(node: node, writer: holder.writer, below: last + 1))
             }
         }

@@ -1,19 +1,5 @@
 package import Replication
 
-/// The chunks on a node's disk.
-package protocol ChunkInventory {
-    /// Grows whenever a chunk of the space is added, removed or found damaged.
-    func changes(in group: GroupID) -> UInt64
-    /// The size of the disk; 0 if it is unknown.
-    var megabytes: UInt32 { get }
-    /// The bytes that chunks may still take; nil if that is unknown.
-    var freeBytes: Int? { get }
-    /// All chunks, including damaged ones, in order. Nil while the disk is being scanned.
-    func stored(in group: GroupID) -> [ChunkName]?
-    /// Those of the chunks that have no good copy here.
-    func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk]
-}
-
 /// Decides what a node does so that its disk holds exactly its share of the chunks that one space names. The caller asks for the `next` step,
 /// carries it out, and reports the outcome before it asks again.
 ///
@@ -57,6 +43,8 @@ package struct ChunkReconciler: Sendable {
         package var idle = Nanoseconds.seconds(8)
         /// A writer that is away for so long is settled by the others. Longer than a client waits for a node that is cut off.
         package var absence = Nanoseconds.seconds(10)
+        /// Between full comparisons, while anything changes. The others look only at the changes.
+        package var full = Nanoseconds.seconds(3600)
 
         package init() {}
     }
@@ -69,18 +57,6 @@ package struct ChunkReconciler: Sendable {
         var total = 0
     }
 
-    struct Comparison {
-        /// Taken before the first page is read: a chunk that arrives later may have a writer that the page does not know.
-        var stored: ArraySlice<ChunkName>
-        var changes: (state: UInt64, disk: UInt64)
-        var after: UInt64 = 0
-        var missing: [Chunk] = []
-        var surplus: [ChunkName] = []
-        /// Of all named chunks, and of those among them that are not here.
-        var bytes = (named: 0, elsewhere: 0)
-    }
-
-    private static let pageChunks: UInt32 = 2000
     private static let surveyedAtOnce = 256
     private static let fetchedAtOnce = 16
 
@@ -104,8 +80,12 @@ package struct ChunkReconciler: Sendable {
     var awaySince: [UInt32: Instant] = [:]
 
     private var mayCompare = false
-    private var comparison: Comparison?
+    private(set) var comparer: ChunkComparer
+    /// The counts of changes at the beginning of the comparison under way, and of the last finished one.
+    private var comparing: (state: UInt64, disk: UInt64)?
     private var compared: (state: UInt64, disk: UInt64)?
+    /// When the last full comparison began, and with which placement.
+    private var lastFull: (at: Instant, placement: Placement)?
     private var garbage: [ChunkName] = []
     private var unnamed = GarbageHold()
     /// Named at the last comparison, and not here since.
@@ -138,6 +118,7 @@ package struct ChunkReconciler: Sendable {
         self.me = me
         self.run = run
         self.timing = timing
+        self.comparer = ChunkComparer(group, me: me.node)
     }
 
     package var progress: ContentsProgress {
@@ -168,7 +149,7 @@ package struct ChunkReconciler: Sendable {
 
     /// A copy here is damaged or has vanished, so earlier comparisons prove nothing.
     package mutating func damaged() {
-        self.comparison = nil
+        self.comparer.forget()
         self.recovery?.owed = nil
         self.blockingMove = nil
         self.isRecoveryDue = true
@@ -219,11 +200,13 @@ package struct ChunkReconciler: Sendable {
             let missing = self.unsurveyed.prefix(Self.surveyedAtOnce).map(\.name)
             return .survey(missing.isEmpty ? Array(self.surplus.prefix(Self.surveyedAtOnce)) : missing, at: others)
         }
-        if self.comparison == nil, self.mayCompare { self.considerComparison(header, view, disk) }
-        return self.comparison.map { .ask(.chunks(after: $0.after, limit: Self.pageChunks)) }
+        if self.comparer.query == nil, self.mayCompare { self.considerComparison(header, view, disk, now) }
+        return self.comparer.query.map { .ask($0) }
     }
 
-    private mutating func considerComparison(_ header: ChunkPage, _ view: ContentsView, _ disk: some ChunkInventory) {
+    private mutating func considerComparison(
+        _ header: ChunkPage, _ view: ContentsView, _ disk: some ChunkInventory, _ now: Instant
+    ) {
         self.mayCompare = false
         let version = header.placement.version
         if self.recovery == nil,
@@ -240,7 +223,20 @@ package struct ChunkReconciler: Sendable {
             return
         }
         self.isBusy = true
-        self.comparison = disk.stored(in: self.group).map { Comparison(stored: $0[...], changes: changes) }
+        self.comparing = changes
+        let isFull = self.needsFullComparison(header.placement, lacksRoom: lacksRoom, now: now)
+        guard self.comparer.begin(isFull: isFull, header, disk: disk) else { return }
+        self.lastFull = (now, header.placement)
+    }
+
+    /// A recovery and a move rest on a look at all chunks. So does the estimate of a disk's room, which is renewed the more rarely
+    /// the more it costs.
+    private func needsFullComparison(_ placement: Placement, lacksRoom: Bool, now: Instant) -> Bool {
+        guard let lastFull, lastFull.placement == placement else { return true }
+        if let recovery, recovery.owed == nil { return true }
+        let pause = 2 * self.timing.busy * Nanoseconds(max(0, self.comparer.pages - 1))
+        let isEstimateDue = lacksRoom || !placement.next.isEmpty
+        return now - lastFull.at >= (isEstimateDue ? pause : max(pause, self.timing.full))
     }
 
     private mutating func rest(_ now: Instant) -> Step {
@@ -264,37 +260,36 @@ package struct ChunkReconciler: Sendable {
     // MARK: Outcomes
 
     package mutating func received(_ page: ChunkPage, disk: some ChunkInventory) {
-        let placement = page.placement
-        if placement.isSpread, placement.version != self.plannedFor {
-            // Other slots are this node's now.
-            self.plannedFor = placement.version
-            self.comparison = nil
-            self.surplus = []
-            self.blockingMove = nil
-            self.recovery?.owed = nil
-            if self.header != nil { self.wake() }
-        }
+        self.follow(page.placement)
         guard self.header != nil else {
             self.header = page
             self.chores = nil
             self.mayCompare = true
             return
         }
-        guard var comparison = self.comparison.take() else { return }
-        let stored = comparison.stored.prefix { $0.rawValue <= page.through }
-        comparison.stored.removeFirst(stored.count)
-        self.unnamed.add(page.compare(with: Array(stored)).garbage)
-        let lacking = disk.lacking(page.named, in: self.group)
-        comparison.missing += lacking.filter { placement.keeps($0.name, at: self.me.node) }
-        for chunk in page.named { comparison.bytes.named += Int(chunk.length) }
-        for chunk in lacking { comparison.bytes.elsewhere += Int(chunk.length) }
-        if placement.isSpread, placement.next.isEmpty {
-            let named = Set(page.named.map(\.name))
-            comparison.surplus += stored.filter { named.contains($0) && !placement.keeps($0, at: self.me.node) }
-        }
-        comparison.after = page.through
-        guard page.isLast else { return self.comparison = comparison }
-        let maxSlots = self.offeredSlots(for: comparison.bytes, free: disk.freeBytes, placement)
+        guard let findings = self.comparer.take(page, disk: disk, garbage: &self.unnamed) else { return }
+        self.judge(findings, page.placement, disk)
+    }
+
+    package mutating func received(_ changes: ChunkChanges, disk: some ChunkInventory) {
+        self.follow(changes.page.placement)
+        guard let findings = self.comparer.take(changes, disk: disk, garbage: &self.unnamed) else { return }
+        self.judge(findings, changes.page.placement, disk)
+    }
+
+    private mutating func follow(_ placement: Placement) {
+        guard placement.isSpread, placement.version != self.plannedFor else { return }
+        // Other slots are this node's now.
+        self.plannedFor = placement.version
+        self.comparer.forget()
+        self.surplus = []
+        self.blockingMove = nil
+        self.recovery?.owed = nil
+        if self.header != nil { self.wake() }
+    }
+
+    private mutating func judge(_ findings: ChunkComparer.Findings, _ placement: Placement, _ disk: some ChunkInventory) {
+        let maxSlots = self.offeredSlots(for: findings.bytes, free: disk.freeBytes, placement)
         defer { self.maxSlots = maxSlots }
         if let site = placement.spread?.sites[self.me.node], !placement.next.isEmpty, maxSlots != self.maxSlots,
             !site.isClose(toMaxSlots: maxSlots)
@@ -302,7 +297,7 @@ package struct ChunkReconciler: Sendable {
             // The move is planned anew before anything is fetched for it.
             return self.wake()
         }
-        self.finish(comparison)
+        self.finish(findings)
     }
 
     /// A quarter of the free space is left for new chunks.
@@ -328,8 +323,8 @@ package struct ChunkReconciler: Sendable {
         return self.refusedSlots == nil ? estimate : 0
     }
 
-    private mutating func finish(_ comparison: Comparison) {
-        let missing = Set(comparison.missing.map(\.name))
+    private mutating func finish(_ findings: ChunkComparer.Findings) {
+        let missing = Set(findings.missing.map(\.name))
         self.unfound.formIntersection(missing)
         self.lost = self.unfound
         self.blockingMove = (self.blockingMove ?? missing).intersection(missing).subtracting(self.lost)
@@ -339,11 +334,12 @@ package struct ChunkReconciler: Sendable {
             self.recovery = recovery
         }
         let (owed, missedBefore) = (self.recovery?.owed ?? [], self.missed)
-        self.unsurveyed = comparison.missing.filter { owed.contains($0.name) || missedBefore.contains($0.name) }[...]
+        self.unsurveyed = findings.missing.filter { owed.contains($0.name) || missedBefore.contains($0.name) }[...]
         self.missed = missing
-        self.surplus = comparison.surplus[...]
-        self.hadSurplus = !comparison.surplus.isEmpty
-        self.compared = comparison.changes
+        self.surplus = findings.surplus[...]
+        self.hadSurplus = !findings.surplus.isEmpty
+        self.compared = findings.isPartial ? nil : self.comparing
+        if findings.isPartial { self.mayCompare = true }
         self.considerRecovered()
     }
 
@@ -365,7 +361,7 @@ package struct ChunkReconciler: Sendable {
     /// A command that fails holds nothing else up: where disks are full, garbage still has to be removed.
     package mutating func failed() {
         self.hasFailed = true
-        if case .ask = self.step { self.comparison = nil }
+        if case .ask = self.step { self.comparer.cancel() }
     }
 
     /// - Parameter answers: of each node that answered, whether it has each of the chunks.

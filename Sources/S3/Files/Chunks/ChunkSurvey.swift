@@ -123,7 +123,8 @@ package struct ChunkSurvey: Sendable {
         var positions = Dictionary(uniqueKeysWithValues: chunks.enumerated().map { ($1.chunk.name, $0) })
         var count = 0
         self.forEachExtent { place, extent in
-            guard !held.contains(place.file), let home = self.home(of: extent.chunk), let at = positions[home.chunk]
+            guard !held.contains(place.file), let home = self.home(of: extent.chunk), let at = positions[home.chunk],
+                !self.map.hasReaders(ofList: place.file)
             else { return }
             chunks[at].references.append(.init(place: place, extent: extent, start: home.start + Int(extent.start)))
             count += 1
@@ -137,7 +138,7 @@ package struct ChunkSurvey: Sendable {
 }
 
 extension Relocation.Place {
-    fileprivate var file: UInt64 {
+    var file: UInt64 {
         switch self {
         case .record(let file), .entry(let file, _): file
         }

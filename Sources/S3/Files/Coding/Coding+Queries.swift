@@ -3,6 +3,7 @@ import Replication
 
 extension FilesQuery {
     private static let savedDirectoryKind: UInt8 = 40
+    private static let chunkChangesKind: UInt8 = 41
 
     package var encoded: [UInt8] {
         var out: [UInt8] = []
@@ -45,6 +46,11 @@ extension FilesQuery {
             out.append(8)
             out.append(littleEndian: after)
             out.append(littleEndian: limit)
+        case .chunkChanges(let mark, let names):
+            out.append(Self.chunkChangesKind)
+            out.append(mark == nil ? 0 : 1)
+            if let mark { out += [UInt8](words: mark.origin, mark.position) }
+            out.append(all: names) { $0.append(littleEndian: $1.rawValue) }
         case .owners(let chunks, let position, let limit):
             out.append(9)
             out.append(all: chunks) { $0.append(littleEndian: $1.rawValue) }
@@ -136,7 +142,7 @@ extension FilesQuery {
             let after = try reader.read(UInt64.self)
             self = .chunks(after: after, limit: try reader.read(UInt32.self))
         case 9:
-            let chunks = try reader.all { reader throws(MalformedBytes) in try reader.chunkName() }
+            let chunks = try reader.chunkNames()
             let position = try reader.contentPosition()
             self = .owners(of: chunks, from: position, limit: try reader.read(UInt32.self))
         case 10: self = .snapshots(label: String(decoding: try reader.string(), as: UTF8.self))
@@ -168,6 +174,9 @@ extension FilesQuery {
             self = .version(key: key, version, try reader.range(), limit: try reader.read(UInt32.self))
         case 17: self = .versions(try reader.listing(), after: try reader.optionalVersion())
         case 18: self = .withAccess(try FilesQuery(try reader.message(inside: 18)))
+        case Self.chunkChangesKind:
+            let mark = try reader.flag() ? try reader.chunkMark() : nil
+            self = .chunkChanges(since: mark, among: try reader.chunkNames())
         case 100: self = .packed(try reader.packedPiece())
         case 19: self = .inode(try InodeQuery(&reader), snapshot: try reader.read(UInt64.self))
         case FeedQuestion.kind: self = .changes(try FeedQuestion(&reader))
@@ -218,5 +227,15 @@ extension ByteReader {
         listing.after = try self.string()
         listing.limit = try self.read(UInt32.self)
         return listing
+    }
+}
+
+extension ByteReader {
+    mutating func chunkMark() throws(MalformedBytes) -> ChunkMark {
+        try ChunkMark(origin: self.read(UInt64.self), position: self.read(UInt64.self))
+    }
+
+    mutating func chunkNames() throws(MalformedBytes) -> [ChunkName] {
+        try self.all { reader throws(MalformedBytes) in try reader.chunkName() }
     }
 }

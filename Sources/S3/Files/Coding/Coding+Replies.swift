@@ -86,6 +86,12 @@ extension FilesReply {
             out.append(littleEndian: page.changes)
             out.append(page.isReleasing ? 1 : 0)
             out.append(spread: page.placement.spread)
+        case .chunkChanges(let changes):
+            out.append(41)
+            out += [UInt8](words: changes.mark.origin, changes.mark.position)
+            out.append(changes.changed == nil ? 0 : 1)
+            if let names = changes.changed { out.append(all: names) { $0.append(littleEndian: $1.rawValue) } }
+            FilesReply.chunks(changes.page).encode(into: &out)
         case .owners(let parts, let next):
             out.append(15)
             out.append(all: parts) {
@@ -302,6 +308,13 @@ extension FilesReply {
             let (policy, acl) = (try reader.string(), try reader.string())
             self = .withAccess(policy: policy, acl: acl, try FilesReply(try reader.message(inside: 26)))
         case 27: self = .inode(try InodeReply(&reader))
+        case 41:
+            let mark = try reader.chunkMark()
+            let changed = try reader.flag() ? try reader.chunkNames() : nil
+            guard case .chunks(let page) = try FilesReply(try reader.message(inside: 41)) else {
+                throw MalformedBytes("changes of chunks without their page")
+            }
+            self = .chunkChanges(ChunkChanges(mark: mark, changed: changed, page: page))
         case FeedAnswer.kind:
             self = .followed(try FeedAnswer(&reader), try FilesReply(try reader.message(inside: FeedAnswer.kind)))
         default: throw MalformedBytes("an unknown reply")

@@ -22,6 +22,7 @@ extension FilesMachine {
         if record.references == 0 {
             self.map[Key.chunk(name.rawValue)] = nil
             self.chunkChanges += 1
+            self.chunkLog.note(name)
             self.chunkBytes -= Int(record.length)
         } else {
             self.wear.releases += 1
@@ -46,6 +47,7 @@ extension FilesMachine {
         self.chunkChanges += UInt64(chunks.count)
         return chunks.map { chunk in
             self.map[Key.chunk(chunk.name.rawValue)] = ChunkRecord(chunk).encoded
+            self.chunkLog.note(chunk.name)
             self.chunkBytes += Int(chunk.length)
             return Extent(chunk: chunk.name.rawValue, start: 0, length: chunk.length)
         }
@@ -137,6 +139,22 @@ extension FilesMachine {
             return true
         }
         return page
+    }
+
+    func chunkChanges(since mark: ChunkMark?, among asked: [ChunkName]) throws(FilesReply.Refusal) -> ChunkChanges {
+        guard asked.count <= ChunkChanges.maxNames else { throw .malformed }
+        var page = self.chunkPage(after: .max, limit: 0)
+        guard let mark, mark.origin == self.origin,
+            let changed = self.chunkLog.names(after: mark.position)?.prefix(ChunkChanges.maxNames)
+        else {
+            let end = ChunkMark(origin: self.origin, position: self.chunkLog.position)
+            return ChunkChanges(mark: end, changed: nil, page: page)
+        }
+        page.named = Set(asked).union(changed).sorted().compactMap { name in
+            self.map[Key.chunk(name.rawValue)].map { ChunkRecord($0).chunk(name) }
+        }
+        let end = ChunkMark(origin: self.origin, position: mark.position + UInt64(changed.count))
+        return ChunkChanges(mark: end, changed: Array(changed), page: page)
     }
 
     /// Nothing leads from a chunk to its files, as only a damaged one asks for them: all are gone through, piece by piece.

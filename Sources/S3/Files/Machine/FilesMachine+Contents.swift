@@ -1,7 +1,9 @@
 internal import Replication
 
-/// Files without regard to their names: records, extents, chunks and who refers to them; and what handles hold.
+/// Files without regard to their names: records, extents, chunks and who refers to them.
 extension FilesMachine {
+    typealias FileStretch = (file: UInt64, offset: UInt64, length: UInt64)
+
     func record(_ file: UInt64) -> FileRecord {
         guard let bytes = self.map[Key.file(file)] else { fatalError("invariant broken: file \(file) has no record") }
         return FileRecord(bytes)
@@ -62,8 +64,24 @@ extension FilesMachine {
         return extents
     }
 
-    /// The record of `file` with its extents: the only one inside it, several in entries of their own.
-    func store(_ record: FileRecord, _ extents: [Extent], as file: UInt64) -> FileRecord {
+    /// The record of `file` with its contents.
+    func store(_ record: FileRecord, _ body: FileBody, as file: UInt64) -> FileRecord {
+        switch body {
+        case .extents(let extents):
+            return self.store(record, extents: extents, as: file)
+        case .list(let owner, let size, let holeBytes):
+            var record = record
+            record.size = size
+            record.extent = nil
+            record.inode.extentsOwner = owner
+            record.inode.holeBytes = holeBytes
+            self.map[Key.file(file)] = record.encoded
+            return record
+        }
+    }
+
+    /// The only extent goes inside the record, and several into entries of their own.
+    private func store(_ record: FileRecord, extents: [Extent], as file: UInt64) -> FileRecord {
         var record = record
         record.size = extents.reduce(0) { $0 + UInt64($1.length) }
         record.extent = extents.count == 1 ? extents[0] : nil
@@ -82,12 +100,20 @@ extension FilesMachine {
 
     /// The file goes, and its chunks unless others have them.
     func drop(_ file: UInt64) {
-        self.forget(file).forEach { self.release($0.chunk) }
+        guard let owner = self.countedList(of: file, self.record(file)) else {
+            return self.forget(file).forEach { self.release($0.chunk) }
+        }
+        self.map[Key.file(file)] = nil
+        self.release(list: owner)
     }
 
     /// The file goes; whoever called has its extents now.
     func forget(_ file: UInt64) -> [Extent] {
         let record = self.record(file)
+        if let owner = self.countedList(of: file, record), self.isShared(list: owner) {
+            defer { self.drop(file) }
+            return self.share(file, from: 0, length: record.size)
+        }
         let extents = self.extents(of: file, record)
         if record.extent == nil {
             var ends: [[UInt8]] = []
@@ -154,19 +180,20 @@ extension FilesMachine {
         return extents
     }
 
-    // MARK: Handles
+    // MARK: Sources
 
-    /// Lets go of what earlier runs of a node held.
-    func giveUpHandles(of node: UInt32) {
-        var held: [(key: [UInt8], file: UInt64)] = []
-        self.forEach(in: Key.handles(node: node)) { key, value in
-            held.append((key, value.word(at: 0)))
-            return true
+    /// As `take`, for a source that makes a file by itself.
+    func body(of source: ContentSource) throws(FilesReply.Refusal) -> FileBody {
+        if let stretch = try self.stretch(ofFile: source), stretch.length == self.record(stretch.file).size {
+            return self.share(stretch.file)
         }
-        for (key, file) in held {
-            self.map[key] = nil
-            self.drop(file)
-        }
+        return .extents(try self.take(source))
+    }
+
+    /// Nil unless the source is a part of one object.
+    func stretch(ofFile source: ContentSource) throws(FilesReply.Refusal) -> FileStretch? {
+        guard case .file = source else { return nil }
+        return try self.stretches(of: source).first
     }
 
     /// Once nothing can refuse the write any more but the source itself.
@@ -214,9 +241,7 @@ extension FilesMachine {
     }
 
     /// Where the bytes of a source lie that names other files.
-    private func stretches(
-        of source: ContentSource
-    ) throws(FilesReply.Refusal) -> [(file: UInt64, offset: UInt64, length: UInt64)] {
+    private func stretches(of source: ContentSource) throws(FilesReply.Refusal) -> [FileStretch] {
         switch source {
         case .bytes, .zeros: return []
         case .inode(let address, let offset, let length):
@@ -259,19 +284,6 @@ extension FilesMachine {
             guard found.reduce(0, { $0 + UInt64($1.length) }) == length, pieces.count < Self.maxPieces else { break }
         }
         return pieces
-    }
-
-    func hold(_ source: ContentSource, by handle: Handle, _ record: FileRecord) throws(FilesReply.Refusal)
-        -> FileDescription
-    {
-        guard self.holder(handle.node)?.run == handle.run, self.map[Key.handle(handle)] == nil else { throw .notHeld }
-        // A reader of a range is soon done, and no reason for a survey.
-        let cuts = self.wear.cuts
-        defer { self.wear.cuts = cuts }
-        let extents = try self.take(source)
-        let file = self.newFile()
-        self.map[Key.handle(handle)] = [UInt8](words: file)
-        return self.store(record, extents, as: file).description(file)
     }
 
     /// - Parameter file: any number.

@@ -60,7 +60,7 @@ extension FilesMachine {
     {
         try self.checkIsFree(key)
         if serial != 0 { try self.checkMayHold(lease) }
-        let file = self.publish(try self.take(.bytes(contents)), record, at: key, time: record.modified).number
+        let file = self.publish(try self.body(of: .bytes(contents)), record, at: key, time: record.modified).number
         if key.last == NameTree.slash {
             return self.status(ofDirectory: self.number(at: key), file: file, in: self.names)
         }

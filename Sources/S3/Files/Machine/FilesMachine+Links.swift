@@ -67,7 +67,7 @@ extension FilesMachine {
             var orphan = record
             orphan.inode.number = inode
             let kept = self.newFile()
-            _ = self.store(orphan, self.share(file, from: 0, length: record.size), as: kept)
+            _ = self.store(orphan, self.share(file), as: kept)
             self.track(Link(file: kept, key: []), of: inode)
         }
         self.countLinks(of: inode, at: time)
@@ -84,8 +84,7 @@ extension FilesMachine {
         record.inode.number = address.inode
         record.isDraft = false
         if self.sharesFiles { record.arrived = time }
-        let file = self.publish(self.share(links[0].file, from: 0, length: record.size), record, at: key, time: time)
-            .number
+        let file = self.publish(self.share(links[0].file), record, at: key, time: time).number
         for link in [links[0], Link(file: file, key: key)] { self.track(link, of: address.inode) }
         self.countLinks(of: address.inode, at: time)
         return .written(self.status(of: file))
@@ -115,15 +114,15 @@ extension FilesMachine {
         return link.file
     }
 
-    /// Replaces the file by one with a new number. That takes over the extents without visiting them, unless a snapshot needs them too.
+    /// Replaces the file by one with a new number. That takes over the extents without visiting them, or shares them with a snapshot.
     ///
     /// - Parameter change: may splice extents.
     func revise(_ link: Link, _ change: (inout FileRecord) -> Void) -> UInt64 {
         var record = self.record(link.file)
         let (file, inode, oldSize) = (self.newFile(), record.inode.number ?? link.file, record.size)
         if !link.key.isEmpty, self.leaveToSnapshots(link.file, link.key) {
-            record = self.store(record, self.share(link.file, from: 0, length: record.size), as: file)
-            record.inode.extentsOwner = file
+            record = self.store(record, self.share(link.file), as: file)
+            record.inode.extentsOwner = record.inode.extentsOwner ?? file
         } else {
             record.inode.extentsOwner = record.inode.extentsOwner ?? link.file
             self.map[Key.file(link.file)] = nil

@@ -95,15 +95,15 @@ extension FilesMachine {
             if case .object = destination, let file = try self.rewriteTracked(key, with: source, record) {
                 return .written(file)
             }
-            return .written(self.publish(try self.take(source), record, at: key, time: record.modified))
+            return .written(self.publish(try self.body(of: source), record, at: key, time: record.modified))
         case .part(let upload, let key, let number):
             guard (1...Self.maxPartNumber).contains(number) else { throw .invalidPart }
             guard self.map[Key.upload(key, upload)] != nil else { throw .noSuchUpload }
-            let extents = try self.take(source)
+            let body = try self.body(of: source)
             if let old = self.map[Key.part(upload, number)]?.word(at: 0) { self.drop(old) }
             let file = self.newFile()
             self.map[Key.part(upload, number)] = [UInt8](words: file)
-            return .written(self.store(record, extents, as: file).description(file))
+            return .written(self.store(record, body, as: file).description(file))
         case .handle(let handle): return .written(try self.hold(source, by: handle, record))
         }
     }
@@ -124,7 +124,7 @@ extension FilesMachine {
         }
         // A snapshot has it as it was: this is another file, with the same contents.
         if isCurrent, self.isInSnapshot(number) {
-            return self.put(self.share(number, from: 0, length: record.size), record, at: key)
+            return self.put(self.share(number), record, at: key)
         }
         self.map[Key.file(number)] = record.encoded
         return record.description(number)
@@ -160,9 +160,9 @@ extension FilesMachine {
     }
 
     /// Replaces the key's file without making a version.
-    func put(_ extents: [Extent], _ record: FileRecord, at key: [UInt8]) -> FileDescription {
+    func put(_ body: FileBody, _ record: FileRecord, at key: [UInt8]) -> FileDescription {
         let file = self.newFile()
-        let stored = self.store(record, extents, as: file)
+        let stored = self.store(record, body, as: file)
         self.name(file, key)
         return stored.description(file)
     }

@@ -58,7 +58,7 @@ extension FilesMachine {
             var record = FileRecord()
             record.modified = time
             record.tag = EntityTag(md5: Hash128(low: directory, high: 0), parts: EntityTag.mountParts)
-            file = self.publish([], record, at: key, time: time).number
+            file = self.publish(.extents([]), record, at: key, time: time).number
         }
         self.amend(Link(file: file, key: key)) {
             $0.metadata = old.metadata
@@ -86,7 +86,7 @@ extension FilesMachine {
         var extents = try self.take(data)
         for source in sources { extents += try self.take(source) }
         let file = self.newFile()
-        let size = self.store(FileRecord(), extents, as: file).size
+        let size = self.store(FileRecord(), .extents(extents), as: file).size
         guard extents.count * copies <= Self.maxSharedExtents else {
             self.drop(file)
             throw .limitReached
@@ -107,7 +107,7 @@ extension FilesMachine {
             record.upload = 0
             if patch.tag != nil { record.arrived = nil }
             record.takeAttributes(of: patch)
-            var editor = ExtentEditor(self, record)
+            var editor = ExtentEditor(self, record, keepsContents: patch.truncation != 0)
             if let size = patch.truncation { editor.truncate(to: size) }
             for write in patch.writes {
                 editor.write(self.share(supply, from: write.from, length: write.length), at: write.offset)

@@ -103,8 +103,7 @@ extension FilesMachine {
             // As in POSIX, both names stay if they are links of one inode.
             guard self.names.file(at: newKey).map(self.inode(of:)) != inode else { return .done }
             if self.inodeTime != nil { (record.inode.number, record.inode.changed) = (inode, time.nanoseconds) }
-            let extents = self.share(entry.file, from: 0, length: record.size)
-            let file = self.publish(extents, record, at: newKey, time: time)
+            let file = self.publish(self.share(entry.file), record, at: newKey, time: time)
             if self.untrack(entry.file, of: inode) || self.mayHaveUnknownOpens {
                 self.track(Link(file: file.number, key: newKey), of: inode)
             }

@@ -95,8 +95,8 @@ extension FilesMachine: SnapshottingState {
     /// Of a file that has a name.
     func isInSnapshot(_ file: UInt64) -> Bool { file < self.snapshots.last?.number ?? 0 }
 
-    /// Whether files are still to go with a snapshot that was dropped.
-    var hasFilesToRelease: Bool { self.map.first(from: Key.droppedSnapshots)?.key.first == Key.droppedSnapshots[0] }
+    /// Whether files are still to go with a snapshot that was dropped, or extents with their files.
+    var hasFilesToRelease: Bool { self.hasKey(under: Key.droppedSnapshots) || self.hasAbandonedLists }
 
     /// Lets go of some of what only dropped snapshots named.
     func releaseFiles() {
@@ -117,7 +117,8 @@ extension FilesMachine: SnapshottingState {
             noted = Key.number(in: found, from: 1)
             left -= 1
             guard file > before else { continue }
-            left -= self.extents(of: file, self.record(file)).count
+            let record = self.record(file)
+            left -= self.countedList(of: file, record) == nil ? self.extents(of: file, record).count : Self.freedAtOnce
             self.map[found] = nil
             self.drop(file)
         }

@@ -79,10 +79,10 @@ extension FilesMachine {
     func keepsVersions(of key: [UInt8]) -> Bool { self.versioning != nil && Self.isKey(key) }
 
     /// Makes a new version the current one.
-    func publish(_ extents: [Extent], _ record: FileRecord, at key: [UInt8], time: WallTime) -> FileDescription {
+    func publish(_ body: FileBody, _ record: FileRecord, at key: [UInt8], time: WallTime) -> FileDescription {
         var record = record
         if self.keepsVersions(of: key) { record.version = self.makeWay(for: record, at: key, time: time) }
-        return self.put(extents, record, at: key)
+        return self.put(body, record, at: key)
     }
 
     /// To be called just before the key leaves the tree.
@@ -93,7 +93,7 @@ extension FilesMachine {
         marker.modified = time
         marker.isDeleteMarker = true
         marker.version = self.makeWay(for: marker, at: key, time: time)
-        self.addToHistory([], marker, at: key, time: time)
+        self.addToHistory(.extents([]), marker, at: key, time: time)
         return ObjectNotes(version: marker.version, isDeleteMarker: true)
     }
 
@@ -108,7 +108,7 @@ extension FilesMachine {
                 if case let moved = self.names.lastMove(along: key), moved > record.asObject().modified {
                     record.arrived = moved
                 }
-                self.addToHistory(self.share(file, from: 0, length: record.size), record, at: key, time: time)
+                self.addToHistory(self.share(file), record, at: key, time: time)
             }
         } else if var marker = self.history(of: key, limit: 1).first {
             marker.noncurrentSince = time
@@ -119,9 +119,9 @@ extension FilesMachine {
         return .null
     }
 
-    private func addToHistory(_ extents: [Extent], _ record: FileRecord, at key: [UInt8], time: WallTime) {
+    private func addToHistory(_ body: FileBody, _ record: FileRecord, at key: [UInt8], time: WallTime) {
         let file = self.newFile()
-        _ = self.store(record, extents, as: file)
+        _ = self.store(record, body, as: file)
         let isNull = record.version == .null
         let entry = HistoryEntry(
             key: key, rank: isNull ? file : record.version.number, file: file, noncurrentSince: time)
@@ -151,7 +151,7 @@ extension FilesMachine {
         if isCurrent, heir == nil || !self.sharesFiles { self.removeName(key) }
         if let heir, isCurrent || self.names.file(at: key) == nil {
             let record = self.record(heir.file)
-            _ = self.put(self.forget(self.detach(heir)), record, at: key)
+            _ = self.put(self.takeOver(self.detach(heir)), record, at: key)
         }
         return ObjectNotes(version: version, isDeleteMarker: isMarker)
     }

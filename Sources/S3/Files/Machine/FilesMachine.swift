@@ -35,6 +35,10 @@ package final class FilesMachine: StateMachine {
 
     /// This node's own.
     var feed: ChangeFeed
+    var chunkLog = ChunkChangeLog()
+    let origin: UInt64
+    /// Of a `completeUpload` that has paused, or is about to take effect.
+    var joining: JoinedParts?
 
     var checkpoint: Checkpoint?
     /// Of a state that is being restored: bytes that do not make a record yet.
@@ -46,8 +50,9 @@ package final class FilesMachine: StateMachine {
     /// Of all parts but the last.
     package static let minPartSize: UInt64 = 5 << 20
 
-    /// - Parameter feedOrigin: must differ between all machines that one mount can ask.
+    /// - Parameter feedOrigin: must differ between all machines that one mount or reconciler can ask.
     package init(hashKey: HashKey, feedOrigin: UInt64 = 0) {
+        self.origin = feedOrigin
         self.feed = ChangeFeed(origin: feedOrigin)
         self.names = NameTree(map: OrderedMap(hashKey: hashKey, isCopied: true))
         self.map = OrderedMap(hashKey: hashKey)
@@ -104,9 +109,10 @@ package final class FilesMachine: StateMachine {
         self.expire(at: call.time)
         self.ageLeases(at: call.time)
         self.releaseDisplacedInodes()
+        self.freeAbandonedLists()
     }
 
-    /// A dropped snapshot's files, expired objects and silent leases go also if nobody writes.
+    /// A dropped snapshot's files, abandoned lists, expired objects and silent leases go also if nobody writes.
     package var nextChange: WallTime? {
         self.hasFilesToRelease || self.settledDisplacement != nil
             ? WallTime(nanoseconds: 0) : [self.sweep?.due, self.nextPeriod?.end].compactMap { $0 }.min()
@@ -121,6 +127,8 @@ package final class FilesMachine: StateMachine {
             self.inodeTime = call.version >= Feature.inodes.version ? call.time : nil
             self.sharesFiles = call.version >= Feature.agreeingFiles.version
             if call.version >= Feature.boundMounts.version { self.beginNumbers(at: call.time) }
+            self.noteVersionForLists(call.version)
+            guard self.joinParts(for: command, &call) else { return .paused }
             reply = self.outcome(of: command, at: call.time, version: call.version)
             self.noteVersionForSweeps()
             switch (command, reply) {
@@ -192,10 +200,7 @@ package final class FilesMachine: StateMachine {
             return try self.carryOut(.patch(patch), lease: lease, at: time)
         case .leased(let lease, let command): return try self.carryOut(command, lease: lease, at: time)
         case .discard(let handle):
-            if let file = self.map[Key.handle(handle)]?.word(at: 0) {
-                self.map[Key.handle(handle)] = nil
-                self.drop(file)
-            }
+            self.discard(handle)
             return .done
         case .pin(let name, let handle): return self.withAccess(try self.pin(name, by: handle))
         case .write(let source, let destination, let tag, let metadata):
@@ -284,8 +289,7 @@ package final class FilesMachine: StateMachine {
         case .savedDirectory(let key, let snapshot, let after, let limit):
             return try self.savedEntries(of: key, snapshot: snapshot, after: after, limit: limit)
         case .handle(let handle, let offset, let limit):
-            guard let file = self.map[Key.handle(handle)]?.word(at: 0) else { throw .notHeld }
-            return .pieces(self.pieces(of: file, self.record(file), from: offset, length: .max, limit: Int(limit)))
+            return .pieces(try self.pieces(of: handle, from: offset, limit: Int(limit)))
         case .find(let directory, let name, let snapshot):
             return .entries(self.find(name, of: directory, in: try self.tree(snapshot)), isTruncated: false)
         case .directory(let key, let snapshot, let after, let limit):
@@ -308,6 +312,7 @@ package final class FilesMachine: StateMachine {
             return .settings(settings)
         case .usage: return .usage(files: self.fileCount, bytes: self.fileBytes, created: self.created)
         case .chunks(let after, let limit): return .chunks(self.chunkPage(after: after, limit: Int(min(limit, 4096))))
+        case .chunkChanges(let mark, let names): return .chunkChanges(try self.chunkChanges(since: mark, among: names))
         case .packed(let old):
             guard let piece = self.piece(of: old.number, from: old.offset, length: old.length) else { throw .changed }
             return .pieces([piece])

@@ -4,14 +4,24 @@ struct ExtentEditor {
     private let owner: UInt64
     private var record: FileRecord
 
-    /// - Parameter record: of a file that is being revised.
-    init(_ machine: FilesMachine, _ record: FileRecord) {
+    /// - Parameters:
+    ///   - record: of a file that is being revised.
+    ///   - keepsContents: false if the file is about to be emptied.
+    init(_ machine: FilesMachine, _ record: FileRecord, keepsContents: Bool) {
         guard let owner = record.inode.extentsOwner else {
             fatalError("invariant broken: extents are edited outside a revision")
         }
         self.machine = machine
-        self.owner = owner
         self.record = record
+        if !keepsContents, machine.countedList(of: owner, record) != nil {
+            machine.release(list: owner)
+            self.record.size = 0
+            self.record.inode.holeBytes = 0
+            self.owner = machine.newFile()
+        } else {
+            self.owner = machine.isShared(list: owner) ? machine.separate(list: owner) : owner
+        }
+        self.record.inode.extentsOwner = self.owner
         if let only = self.record.extent.take() { self.set(only, end: record.size) }
     }
 

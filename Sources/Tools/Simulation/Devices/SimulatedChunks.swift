@@ -15,6 +15,8 @@ final class SimulatedChunks: ChunkInventory {
     private(set) weak var medium: SimulatedDisk?
     private var copies: [ChunkName: (chunk: Chunk, condition: Condition)] = [:]
     private(set) var changes: UInt64 = 0
+    private var log = ChunkChangeLog()
+    var segments = SimulatedSegments()
 
     private let isSmall: Bool
 
@@ -47,6 +49,10 @@ final class SimulatedChunks: ChunkInventory {
 
     func stored(in group: GroupID) -> [ChunkName]? { self.copies.keys.sorted() }
 
+    func changeLog(of group: GroupID) -> ChunkChangeLog { self.log }
+
+    func stored(among names: [ChunkName], in group: GroupID) -> [ChunkName] { names.filter { self.copies[$0] != nil } }
+
     func lacking(_ chunks: [Chunk], in group: GroupID) -> [Chunk] {
         chunks.filter { chunk in self.copies[chunk.name].map { $0.chunk != chunk || $0.condition == .damaged } ?? true }
     }
@@ -57,11 +63,17 @@ final class SimulatedChunks: ChunkInventory {
 
     func write(_ chunk: Chunk) {
         self.copies[chunk.name] = (chunk, .good)
+        self.segments.write(chunk)
+        self.log.note(chunk.name)
         self.changes += 1
     }
 
     func remove(_ names: [ChunkName]) {
-        for name in names { self.copies[name] = nil }
+        for name in names {
+            self.copies[name] = nil
+            self.segments.remove(name)
+            self.log.note(name)
+        }
         self.changes += 1
     }
 

@@ -143,6 +143,13 @@ struct SimulatedNetwork {
         return end - now
     }
 
+    /// How long it takes until no more than so many bytes wait for the link to a node.
+    func timeUntilRoom(to node: Int, ahead bytes: Int, now: Nanoseconds) -> Nanoseconds {
+        guard let link = self.narrow[node] else { return 0 }
+        let limit = now + Nanoseconds(bytes) * .seconds(1) / Nanoseconds(link.bytesPerSecond)
+        return link.freeAt - min(link.freeAt, limit)
+    }
+
     /// As `PeerTransport` learns it from the kernel.
     func isBusy(_ one: Int, _ other: Int, now: Nanoseconds) -> Bool {
         !self.busyUntil.isEmpty

@@ -34,7 +34,7 @@ extension SimulatedSnapshots {
         case .lend(let group, let index, let offset, let member):
             return .lent(group, index, offset: offset, bytes: self.piece(group, index, at: offset).bytes, for: member)
         case .begin, .block, .pages, .finish, .abandon, .read, .stage, .abandonStaging, .load, .setAside, .drop,
-            .keepTail, .keepCopy, .copyTail, .lendTail, .dropTail:
+            .keepTail, .keepCopy, .copyTail, .lendTail, .dropTail, .spool, .unspool, .dropSpool:
             fatalError("no work of a repair")
         }
     }

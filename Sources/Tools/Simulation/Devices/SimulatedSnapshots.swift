@@ -44,8 +44,7 @@ struct SimulatedSnapshots {
         var index: LogIndex
         var name: String
         var file: SimulatedDisk.File
-        var end: SnapshotEnd
-        var pages: PageGathering?
+        var arrival: SnapshotArrival
     }
 
     /// Bytes of a file sent at once. Small, so that transfers take several steps.
@@ -190,8 +189,23 @@ struct SimulatedSnapshots {
             return nil
         case .repair, .lent, .abandonRepair, .lend:
             return self.performRepair(action)
+        case .spool(let group, let number, let offset, let bytes):
+            let name = Self.spoolName(group)
+            guard self.disk.takesSnapshots, let file = offset == 0 ? self.disk.create(name) : self.disk.file(name) else {
+                return .spooled(group, number: number, failure: Self.refusal)
+            }
+            self.disk.write(file, bytes, at: offset)
+            return .spooled(group, number: number, failure: nil)
+        case .unspool(let group, let number, let offset, let count):
+            let bytes = self.disk.file(Self.spoolName(group))?.bytes.dropFirst(offset).prefix(count)
+            return .unspooled(group, number: number, bytes: bytes?.count == count ? bytes.map(Array.init) : nil)
+        case .dropSpool(let group):
+            self.disk.remove(Self.spoolName(group))
+            return nil
         }
     }
+
+    static func spoolName(_ group: GroupID) -> String { SimulatedPageDirectory.path + SpoolFormat.name(group) }
 
     private func load(_ group: GroupID, _ mark: SnapshotMark, _ number: UInt64) -> Done? {
         guard let file = self.disk.file(Self.name(group, mark.index)), let found = Self.contents(of: file.bytes),
@@ -264,16 +278,18 @@ struct SimulatedSnapshots {
             self.staging.append(
                 Staging(
                     group: piece.group, index: index, name: part, file: self.disk.create(part),
-                    end: SnapshotEnd(piece.mark)))
+                    arrival: SnapshotArrival(of: piece)))
         }
         guard let at = self.staging.firstIndex(where: { $0.group == piece.group && $0.index == index }) else {
             return .staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true)
         }
         do {
-            if let next = try self.take(piece, at) {
+            if self.staging[at].arrival.isInFile {
+                self.disk.write(self.staging[at].file, piece.bytes, at: Int(piece.offset))
+            }
+            if case .more(let next) = try self.staging[at].arrival.take(piece, on: self.shelves) {
                 return .staged(piece.group, index, nextOffset: next, isWhole: false, isDamaged: false)
             }
-            try self.staging[at].pages?.finish()
             self.publish(self.staging.remove(at: at).file, part, piece.group, index)
             return .staged(piece.group, index, nextOffset: piece.size, isWhole: true, isDamaged: false)
         } catch {
@@ -281,20 +297,6 @@ struct SimulatedSnapshots {
             guard error is MalformedBytes else { return .notStaged(piece.group, index, Self.refusal) }
             return .staged(piece.group, index, nextOffset: 0, isWhole: false, isDamaged: true)
         }
-    }
-
-    /// - Returns: where the next piece is to begin; nil: all is there.
-    private mutating func take(_ piece: SnapshotPiece, _ at: Int) throws -> UInt64? {
-        if let pages = self.staging[at].pages { return try pages.take(piece) }
-        let file = self.staging[at].file
-        self.disk.write(file, piece.bytes, at: Int(piece.offset))
-        let next = Int(piece.offset) + piece.bytes.count
-        guard next >= piece.size || self.staging[at].end.isAt(next, read: { Array(file.bytes[$0..<$0 + $1]) }) else {
-            return UInt64(next)
-        }
-        guard let found = Self.contents(of: file.bytes) else { throw MalformedBytes("its blocks do not check") }
-        self.staging[at].pages = try PageGathering(of: piece, found.mark, found.list, on: self.shelves)
-        return self.staging[at].pages?.wanted
     }
 
     /// Of the file, or of the pages that follow it. Bytes nil where they are bad, or beyond the end.

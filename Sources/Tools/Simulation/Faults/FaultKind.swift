@@ -96,6 +96,9 @@ package enum FaultKind: String, Sendable, CaseIterable {
     case wrongBoot = "wrong-boot"
     /// See `LateDisks`.
     case lateDisk = "late-disk"
+    /// See `CopyAmbush`.
+    case interruptedCopy = "interrupted-copy"
+    case indexRot = "index-rot"
 }
 
 /// How a kind of fault comes into a run.
@@ -327,6 +330,12 @@ extension FaultKind {
             .optional(3, "alone: a node catches up over a narrow link; needs 1,200 ticks") {
                 $0.world.trial?.injectCatchUp(&$1)
             }
+        case .interruptedCopy:
+            .optional(3, "alone: the same, and its sender or the node is killed at one step; needs 2,400 ticks") {
+                $0.world.trial?.injectCatchUp(&$1, isInterrupted: true)
+            }
+        case .indexRot:
+            .standing(500, "the index of a node's chunks is corrupt at its start")
         case .oneSickDisk:
             .optional(3, "alone: one disk stays slow, full or failing; needs 1,200 ticks") {
                 $0.world.trial?.injectSickDisk(&$1)

@@ -6,7 +6,7 @@ import Replication
 
 /// One slow part, and no other fault, so that the cost can be bounded. A run with only such kinds has one trial.
 final class SlownessTrial {
-    private static let kinds: [FaultKind] = [.catchUp, .oneSickDisk, .allDisksSlow]
+    private static let kinds: [FaultKind] = [.catchUp, .interruptedCopy, .oneSickDisk, .allDisksSlow]
     private static let firstClient: ClientID = NodeChanges.firstClient + 1 << 40
     private static let valueBytes: Int = 8 << 10
     private static let values: Int = 200
@@ -19,6 +19,9 @@ final class SlownessTrial {
     private var unanswered: Set<ClientID> = []
     /// The node that is catching up, and the data that it was sent.
     private var laggard: (node: NodeID, bytes: Int)?
+    private var ambush: CopyAmbush?
+    /// For a copy, it is less than what is written while the snapshot travels.
+    let maxLogBytes: Int
     /// The other clients ask nothing.
     private(set) var isQuiet: Bool = false
     private(set) var isPassed: Bool = false
@@ -27,6 +30,7 @@ final class SlownessTrial {
         let kinds = FaultKind.allCases.filter { world.schedule.model[$0] > 0 }
         guard !kinds.isEmpty, kinds.allSatisfy(Self.kinds.contains), world.nodes.count >= 3 else { return nil }
         self.world = world
+        self.maxLogBytes = kinds.contains(.catchUp) || kinds.contains(.interruptedCopy) ? 512 << 10 : 8 << 20
     }
 
     private func begins() -> Bool {
@@ -57,8 +61,12 @@ final class SlownessTrial {
 
     func turned(_ core: NodeCore) {
         for reply in core.effects.replies where reply.outcome == .answered { self.unanswered.remove(reply.client) }
+        self.ambush?.turned(core)
         for (node, message) in core.effects.messages where node == self.laggard?.node {
             if case .snapshot(let piece) = message { self.laggard!.bytes += piece.bytes.count }
+            if case .copy(let message) = message, case .entries(_, _, _, let entries) = message.body {
+                self.laggard!.bytes += entries.reduce(0) { $0 + $1.payload.count }
+            }
             if case .replica(let message) = message, case .append(let append) = message.body {
                 self.laggard!.bytes += append.entries.reduce(0) { $0 + $1.payload.count }
             }
@@ -68,9 +76,9 @@ final class SlownessTrial {
     // MARK: A narrow link
 
     /// A node misses the whole state, and returns over 2 to 1,000 Mbit/s. Clients write at a third of the narrow rates.
-    func injectCatchUp(_ draw: inout Random) {
+    func injectCatchUp(_ draw: inout Random, isInterrupted: Bool = false) {
         guard self.begins(), let (node, other) = self.world.anyPair(&draw) else { return }
-        let rate = 250_000 << Int(draw.below(draw.chance(3, in: 4) ? 3 : 10))
+        let rate = 250_000 << Int(isInterrupted ? 0 : draw.below(draw.chance(3, in: 4) ? 3 : 10))
         self.world.kill(node, &draw)
         for number in 0..<UInt64(Self.values) {
             self.after(.seconds(1) + number * .milliseconds(5)) { self.write(bytes: Self.valueBytes, at: other) }
@@ -78,25 +86,36 @@ final class SlownessTrial {
         self.after(.seconds(5)) {
             self.world.network.narrow(to: node.index, bytesPerSecond: rate)
             self.laggard = (node.member.node, 0)
+            if isInterrupted { self.ambush = CopyAmbush(self.world, on: node) }
             try self.world.start(node)
             let time = Nanoseconds(Self.values * Self.valueBytes) * .seconds(1) / Nanoseconds(rate)
             let pause = max(.milliseconds(10), 3 * time / Nanoseconds(Self.values))
-            try self.follow(node, writingAt: other, every: pause, until: self.world.now + 2 * time + .seconds(2))
+            let end = self.world.now + Nanoseconds(self.copiesAllowed) * 2 * time + .seconds(isInterrupted ? 5 : 2)
+            try self.follow(node, writingAt: other, every: pause, until: end)
         }
     }
+
+    /// Only the receiver's death may make a copy begin again.
+    private var copiesAllowed: Int { self.ambush?.killsSender == false ? 2 : 1 }
 
     private func follow(
         _ node: SimulatedNode, writingAt other: SimulatedNode, every pause: Nanoseconds, until end: Nanoseconds
     ) throws {
-        let (sent, needed) = (self.laggard!.bytes, self.writes * Self.valueBytes)
-        guard 2 * sent <= 3 * needed, self.world.now < end else {
+        let (sent, needed) = (self.laggard!.bytes, self.copiesAllowed * self.writes * Self.valueBytes)
+        guard 4 * sent <= 5 * needed, self.world.now < end else {
             throw Violation(.catchesUpOnce, "node \(node.number) is not done, and was sent \(sent) bytes for \(needed)")
         }
-        guard node.core!.inspect(.default)?.applied ?? 0 < other.core!.inspect(.default)!.applied else {
-            return self.isPassed = true
-        }
-        self.write(bytes: Self.valueBytes, at: other)
+        guard !self.hasCaughtUp(node, with: other) else { return self.isPassed = true }
+        if other.isRunning { self.write(bytes: Self.valueBytes, at: other) }
         self.after(pause) { try self.follow(node, writingAt: other, every: pause, until: end) }
+    }
+
+    private func hasCaughtUp(_ node: SimulatedNode, with other: SimulatedNode) -> Bool {
+        func status(of node: SimulatedNode) -> GroupStatus? { node.core?.groupStatus.first { $0.id == .default } }
+        guard self.ambush?.hasStruck ?? true, let own = status(of: node), let others = status(of: other) else {
+            return false
+        }
+        return !own.isRecovering && !others.isRecovering && own.applied >= others.last
     }
 
     // MARK: Disks

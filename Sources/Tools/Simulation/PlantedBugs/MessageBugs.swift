@@ -93,6 +93,7 @@ final class MessageBugs: WorldPart {
 
     /// An empty disk that votes under its old name: the shell hides from it what the others remember.
     func asBugged(_ message: PeerMessage, from member: MemberID, for node: SimulatedNode) -> PeerMessage? {
+        if self.options.bug == .keepsLittleLog, case .copy(let said) = message, case .entries = said.body { return nil }
         if case .stateDigest(let said) = message {
             return self.takingTheLeadersWord(said, from: member, at: node).map { .stateDigest($0) }
         }

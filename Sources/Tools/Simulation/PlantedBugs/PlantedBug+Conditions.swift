@@ -82,6 +82,7 @@ extension PlantedBug {
         // Files.
         case .remembersFullDisks: ["workload=files", "faults=none"]
         case .countsWithoutChunks, .namesUnsyncedPacks, .freesPacksEarly, .retriesWithoutSession: ["workload=files"]
+        case .trustsOldListings: ["workload=files", "faults=process-crash,every=200", "ticks=400"]
         case .trustsDeletedChunks: ["workload=files", "faults=deleted-chunks,every=1000"]
         case .namesOneCopy: ["workload=files", "faults=full-disk=10,slow-disk,deleted-chunks=20,every=40", "ticks=400"]
         case .countsWithoutPacks: ["workload=files", "faults=disks-in-turn,slow-link,slow-disk,every=300", "ticks=400"]

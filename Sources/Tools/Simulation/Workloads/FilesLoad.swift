@@ -69,6 +69,7 @@ final class FilesLoad: WorldPart, SimulatedLoad {
             guard node.isAwake, let core = node.core else { continue }
             if let group = core.spaces.first(where: { $0.name == Self.name })?.group.id {
                 if self.group == nil { self.startFilesClients(in: group) }
+                try self.readIndexOfChunks(at: node)
                 self.processes[node.index] = FilesProcess(self.world, on: node, group)
                 self.processes[node.index]!.wake()
             } else if self.group == nil, core.nodes.count == self.voting.count, core.inspect(.system)?.role == .leader {
@@ -193,6 +194,15 @@ final class FilesLoad: WorldPart, SimulatedLoad {
     }
 
     // MARK: Faults
+
+    /// At a start. The file may have rotted while the node was down.
+    private func readIndexOfChunks(at node: SimulatedNode) throws {
+        let disk = self.chunks(of: node)
+        disk.segments.keepsStamps = self.options.bug == .trustsOldListings
+        if self.world.happens(.indexRot) { disk.segments.corruptIndex(&self.random) }
+        guard let segment = disk.segments.start() else { return }
+        throw Violation(.indexListsCopies, "node \(node.number) takes other chunks than segment \(segment) has")
+    }
 
     func injectDeletedChunks(_ draw: inout Random) {
         let node = self.anyNode(&draw)
