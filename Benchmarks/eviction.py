@@ -102,7 +102,6 @@ class Flood:
         self.keys = itertools.count()
         self.batches: list[int] = []
         self.samples: list[int] = []
-        self.outruns = 0
         self.is_over = threading.Event()
 
     def write_pages(self, node: int) -> None:
@@ -144,26 +143,12 @@ class Flood:
                 self.check_divergences()
                 self.pages.crash(leader, waits=False)
                 write_half()
-                eventually("each node to be up, or reported as outrun", self.are_up_or_outrun)
+                eventually("each node to catch up under the writes", self.pages.cluster.is_up)
             finally:
                 self.is_over.set()
         for job in jobs:
             job.result()
         eventually("the nodes to be up after the writes", self.pages.cluster.is_up)
-
-    def are_up_or_outrun(self) -> bool:
-        """The flood can write more during a snapshot's transfer than the log keeps. Then `status` has to say so."""
-        cluster = self.pages.cluster
-        if cluster.is_up():
-            return True
-        try:
-            rows = cluster.ask("status")["nodes"]
-        except subprocess.CalledProcessError:
-            return False
-        behind = [row for row in rows if row["state"] != "up"]
-        is_outrun = bool(behind) and all(row.get("catch_up", {}).get("is_outrun") for row in behind)
-        self.outruns += is_outrun
-        return is_outrun
 
     def has_equal_snapshots(self) -> bool:
         """Writes first, because a node that was busy may have skipped the last checkpoint."""
@@ -198,8 +183,7 @@ def flood(cluster: Cluster, options: argparse.Namespace) -> None:
     peak = max(*load.samples, *(client.info("memory")["used_memory_peak"] for client in load.pages.at.values()))
     print(
         f"{options.strategy}: {sum(load.batches) / limit:.1f} times max-memory and {sum(load.items.values())} other",
-        f"writes through {kills} kills; no OOM, equal digests, a peak of {peak / limit:.1%} of max-memory;",
-        f"the writes outran a node {load.outruns} times",
+        f"writes through {kills} kills; no OOM, equal digests, a peak of {peak / limit:.1%} of max-memory",
     )
     if peak > 0.9 * 1.05 * limit:
         raise Failure("the state was more than 5% over nine tenths of max-memory")

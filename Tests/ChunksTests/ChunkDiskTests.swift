@@ -138,6 +138,74 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         }
     }
 
+    /// Two full segments of three chunks each, which the index lists, and a third.
+    private func listedDisk(_ directory: String) async throws -> (disk: ChunkDisk, all: [Contents]) {
+        let all = (UInt32(0)..<7).map { Contents($0, count: 300_000) }
+        let disk = try self.disk(directory)
+        for contents in all { #expect(await disk.write(contents)) }
+        let size = SegmentIndex.bytes(ofListings: 2, records: 6)
+        let deadline = ContinuousClock.now + .seconds(60)
+        while FileManager.default.contents(atPath: directory + "/index")?.count != size {
+            try #require(ContinuousClock.now < deadline)
+            try await Task.sleep(for: .milliseconds(50))
+        }
+        return (disk, all)
+    }
+
+    /// Zeroes the first header of a segment as rot does, which leaves the file's times.
+    private func rotFirstHeader(of path: String) throws {
+        var before = stat()
+        try #require(stat(path, &before) == 0)
+        let file = try #require(FileHandle(forUpdatingAtPath: path))
+        try file.write(contentsOf: [UInt8](repeating: 0, count: 100))
+        try file.close()
+        try #require(utimensat(AT_FDCWD, path, [before.st_atim, before.st_mtim], 0) == 0)
+    }
+
+    @Test(arguments: [false, true]) func aStartReadsHeadersOnlyWhereTheIndexIsBad(isCorrupt: Bool) async throws {
+        try await withDirectory { directory in
+            let (first, all) = try await self.listedDisk(directory)
+            first.close()
+            for number in 1...2 { try self.rotFirstHeader(of: "\(directory)/0000000\(number).chunks") }
+            if isCorrupt { try self.rotFirstHeader(of: directory + "/index") }
+            let second = try self.disk(directory)
+            defer { second.close() }
+            // The first listing is longer than the rot, so the second is still good.
+            #expect(await second.whenScanned() == all.dropFirst(isCorrupt ? 1 : 0).map(\.chunk.name))
+            #expect(all.indices.filter { !second.has(all[$0]) } == [0, 3])
+        }
+    }
+
+    @Test func aChunkThatWasRemovedSinceItsListingIsNoCopy() async throws {
+        try await withDirectory { directory in
+            let (first, all) = try await self.listedDisk(directory)
+            let index = try Data(contentsOf: URL(fileURLWithPath: directory + "/index"))
+            first.remove([all[0].chunk.name], in: group)
+            first.close()
+            try index.write(to: URL(fileURLWithPath: directory + "/index"))
+            let second = try self.disk(directory)
+            defer { second.close() }
+            #expect(await second.whenScanned() == all.dropFirst().map(\.chunk.name))
+        }
+    }
+
+    @Test func theScrubberHasACorruptIndexWrittenAnew() async throws {
+        try await withDirectory { directory in
+            let (disk, _) = try await self.listedDisk(directory)
+            defer { disk.close() }
+            let good = FileManager.default.contents(atPath: directory + "/index")
+            try disk.checkIndex(
+                pace: { _ in }, damaged: { Issue.record("a good index is damaged") }, repaired: { _ in })
+            try self.rotFirstHeader(of: directory + "/index")
+            let (repairs, repair) = AsyncStream<Int>.makeStream()
+            var isFound = false
+            try disk.checkIndex(pace: { _ in }, damaged: { isFound = true }, repaired: { repair.yield($0) })
+            try #require(isFound)
+            #expect(await repairs.first { _ in true } == good?.count)
+            #expect(FileManager.default.contents(atPath: directory + "/index") == good)
+        }
+    }
+
     @Test func whatIsWrittenIsThereAfterARestart() async throws {
         try await withDirectory { directory in
             let all = [1, 4096, 65536, 65537, 300_000, 2_000_000].enumerated().map { Contents(UInt32($0), count: $1) }

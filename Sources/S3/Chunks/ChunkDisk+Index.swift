@@ -80,7 +80,10 @@ extension ChunkDisk {
             let (stamp, records) = self.state.withLock { ($0.segments[segment]?.stamp, $0.records(in: segment)) }
             if let stamp { bytes += SegmentIndex.listing(of: segment, stamp: stamp, records, key: self.key) }
         }
-        let isWritten = (try? Files.replace(self.indexPath, with: bytes, directory: self.directory)) != nil
+        let isWritten =
+            bytes.isEmpty
+            ? unlink(self.indexPath) == 0 || errno == ENOENT
+            : (try? Files.replace(self.indexPath, with: bytes, directory: self.directory)) != nil
         let repaired = self.state.withLock { state in
             state.indexTriedAt = monotonicNow()
             state.indexBytes = isWritten ? bytes.count : nil
@@ -94,12 +97,13 @@ extension ChunkDisk {
     /// - Parameters:
     ///   - damaged: called first in that case, and once for each damage.
     ///   - repaired: called with the bytes of the new file.
-    func checkIndex(
+    package func checkIndex(
         pace: @escaping (Int) throws -> Void, damaged: () -> Void, repaired: @escaping @Sendable (Int) -> Void
     ) throws {
         guard let size = self.state.withLock({ $0.indexBytes }), size > 0 else { return }
         var bytes: [UInt8] = []
-        do { bytes = try DirectReader(self.indexPath, pace: pace).read(at: 0, count: size) } catch let error as FileError
+        do { bytes = try DirectReader(self.indexPath, pace: pace).read(at: 0, count: size) } catch let error
+            as FileError
             where error.isOfFile
         {
             // As bad as what does not match.
@@ -122,7 +126,7 @@ extension ChunkDisk.State {
         guard let indexBytes else { return true }
         let chunks = self.index.values.reduce(0) { $0 + $1.count }
         let needed = SegmentIndex.bytes(ofListings: self.segments.count, records: chunks)
-        return self.isScanned && indexBytes > 2 * needed + (64 << 10)
+        return self.isScanned && indexBytes > 2 * needed + (self.segments.isEmpty ? 0 : 64 << 10)
     }
 
     /// The chunks that are in the segment now, in the order of their places.

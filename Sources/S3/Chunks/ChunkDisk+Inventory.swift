@@ -39,7 +39,8 @@ extension ChunkDisk {
         let segments = self.state.withLock { Array($0.segments.keys) }
         guard !segments.isEmpty else { return }
         var found: Set<UInt32> = []
-        do throws(FileError) { found = Set(try Files.names(in: self.directory).compactMap(Self.segment(named:))) } catch {
+        do throws(FileError) { found = Set(try Files.names(in: self.directory).compactMap(Self.segment(named:))) } catch
+        {
             guard error.code == ENOENT else { return }
         }
         for segment in segments.filter({ !found.contains($0) }).sorted() { self.markVanished(segment) }

@@ -58,7 +58,8 @@ package final class ChunkDisk: Sendable {
         }
 
         func record(of name: ChunkName, in group: GroupID) -> SegmentRecord {
-            SegmentRecord(group: group, name: name, block: self.block, length: self.length, fingerprint: self.fingerprint)
+            SegmentRecord(
+                group: group, name: name, block: self.block, length: self.length, fingerprint: self.fingerprint)
         }
 
         func holds(_ chunk: Chunk) -> Bool {

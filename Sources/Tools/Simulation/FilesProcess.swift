@@ -240,7 +240,9 @@ final class FilesProcess {
             if case .chunks(after: .max, _) = query { self.checkFiles() }
             self.submit(.read, query.encoded) { reply in
                 defer { self.reconcile() }
-                if case .chunkChanges(let changes)? = reply { return self.reconciler.received(changes, disk: self.disk) }
+                if case .chunkChanges(let changes)? = reply {
+                    return self.reconciler.received(changes, disk: self.disk)
+                }
                 guard case .chunks(var page)? = reply else { return self.reconciler.failed() }
                 if self.bug == .countsWithoutPacks, self.reconciler.progress.round < view.round {
                     page.named.removeAll { self.files.small.packs[$0] != nil && !self.disk.has($0.name) }

@@ -162,7 +162,8 @@ package final class BulkTraffic: CorePart {
         if self.links.contains(where: { !$0.incoming.isIdle }) { self.announceFilling() }
         for link in self.links {
             guard let peer = self.roster.peers.first(where: { $0.member.node == link.node }), !peer.isSuspected,
-                link.outgoing.isBusy(now: self.now) || self.table.groups.contains(where: { $0.lent[peer.member] != nil })
+                link.outgoing.isBusy(now: self.now)
+                    || self.table.groups.contains(where: { $0.lent[peer.member] != nil })
             else {
                 link.gauge = CatchUpGauge()
                 continue

@@ -19,8 +19,6 @@ package final class CopyFetcher: CorePart {
     private static let patience = Nanoseconds.seconds(1)
     /// So long a copy waits for a holder of its snapshot, while a leader could offer another.
     private static let patienceForHolder = Nanoseconds.seconds(5)
-    /// The replica takes no more entries from the spool while so many bytes wait to be applied.
-    private static let maxUnappliedBytes = 2 << 20
 
     private let journal: JournalBatcher
     private let disks: DiskWatch
@@ -159,7 +157,7 @@ package final class CopyFetcher: CorePart {
     /// So little is left in the spool that the leader's own log will still have what follows it.
     private func isAboutToEnd(_ copy: IncomingCopy, _ group: Group) -> Bool {
         copy.isInstalled && copy.hasAllEntries && copy.confirmedTerm == group.replica.term && !group.replica.isDetached
-            && copy.spool.unreadBytes <= min(Self.maxUnappliedBytes, self.memory.maxLogBytes(of: group) / 16)
+            && copy.spool.unreadBytes <= self.stepBytes(of: group)
     }
 
     /// Only the leader of this replica's term is heard. An earlier leader could still send entries that contradict these.
@@ -191,6 +189,9 @@ package final class CopyFetcher: CorePart {
 
     // MARK: Entries from the spool
 
+    /// The bytes that go from the spool into the log at once.
+    private func stepBytes(of group: Group) -> Int { max(1, min(1 << 20, self.memory.maxLogBytes(of: group) / 16)) }
+
     /// After each turn's entries are applied.
     func advance(copyOf group: Group) {
         guard let copy = group.copying, copy.isInstalled else { return }
@@ -207,8 +208,9 @@ package final class CopyFetcher: CorePart {
             self.effects.events.append(.appliesSpool(group.id, bytes: copy.spool.unreadBytes))
         }
         group.forgetAppliedEntries()
-        guard !group.replica.isLogFull, group.replica.estimatedBytes(after: group.appliedIndex) < Self.maxUnappliedBytes,
-            let read = group.copying!.spool.nextRead()
+        let step = self.stepBytes(of: group)
+        guard !group.replica.isLogFull, group.replica.estimatedBytes(after: group.appliedIndex) < 2 * step,
+            let read = group.copying!.spool.nextRead(of: step)
         else { return }
         self.effects.snapshots.append(read)
     }

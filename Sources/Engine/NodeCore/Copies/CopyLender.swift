@@ -95,10 +95,12 @@ final class CopyLender: CorePart {
             return 0
         }
         let agreed = group.replica.agreedIndex
+        // The peer takes an answer into its log whole.
+        let limit = min(Self.piecesInAnswer * pieceBytes, group.replica.configuration.maxLogBytes / 8)
         var entries: [Entry] = []
         var bytes = 0
         var last = index
-        while last < agreed, bytes < Self.piecesInAnswer * pieceBytes {
+        while last < agreed, bytes < limit {
             last += 1
             let entry = group.replica.entry(at: last)
             entries.append(entry)

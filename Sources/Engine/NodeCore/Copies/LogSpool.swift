@@ -7,8 +7,6 @@ import Replication
 struct LogSpool {
     /// Batches that may be with the disk. Beyond them, no more entries are asked for.
     private static let maxWrites = 4
-    /// One read takes whole batches until it has this much.
-    private static let readBytes = 1 << 20
 
     private let group: GroupID
     /// Tells this spool's results from those of an earlier one.
@@ -55,11 +53,12 @@ struct LogSpool {
 
     mutating func written() { self.writes -= 1 }
 
-    /// Nil if a read is under way, or nothing is left. Requests are done in order, so it may follow a write at once.
-    mutating func nextRead() -> SnapshotRequest? {
+    /// Takes whole batches until it has so many bytes. Nil if a read is under way, or nothing is left. Requests are done in
+    /// order, so a read may follow its write at once.
+    mutating func nextRead(of bytes: Int) -> SnapshotRequest? {
         guard !self.isReading, !self.batches.isEmpty else { return nil }
         let offset = self.readOffset
-        while self.readOffset - offset < Self.readBytes, let length = self.batches.popFirst() {
+        while self.readOffset - offset < bytes, let length = self.batches.popFirst() {
             self.readOffset += length
         }
         self.isReading = true

@@ -203,7 +203,8 @@ package final class SnapshotReceiver: CorePart {
             return self.healer.snapshotUnreadable(id, number: number, reason: "a majority has another state there")
         }
         if let copy = group.copying, copy.mark == incoming.mark, digest != copy.digest ?? digest {
-            return self.healer.snapshotUnreadable(id, number: number, reason: "it has not the digest that was announced")
+            return self.healer.snapshotUnreadable(
+                id, number: number, reason: "it has not the digest that was announced")
         }
         self.install(incoming, machine: machine, sessions: sessions, digest: digest, in: group)
     }

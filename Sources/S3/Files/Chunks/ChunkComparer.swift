@@ -196,7 +196,8 @@ struct ChunkComparer: Sendable {
         let findings = comparison.findings
         self.isFullOwed = false
         self.baseline = Baseline(
-            stateMark: mark, diskPosition: comparison.diskPosition, open: findings.missing.map(\.name) + findings.surplus,
+            stateMark: mark, diskPosition: comparison.diskPosition,
+            open: findings.missing.map(\.name) + findings.surplus,
             awaitingName: comparison.awaitingName, bytes: findings.bytes)
         return findings
     }

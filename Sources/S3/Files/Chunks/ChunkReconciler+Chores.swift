@@ -53,7 +53,8 @@ extension ChunkReconciler {
             let node = holder.member.node.rawValue
             if view.agreedVersion >= Feature.mountSessions.version, !header.placement.members.contains(holder.member) {
                 commands.append(.dismiss(node: node, writer: holder.writer))
-            } else if let last = self.comparer.lastAwaitingName(of: holder.writer), last >= holder.settled, last < .max {
+            } else if let last = self.comparer.lastAwaitingName(of: holder.writer), last >= holder.settled, last < .max
+            {
                 commands.append(.settle(node: node, writer: holder.writer, below: last + 1))
             }
         }

@@ -288,7 +288,8 @@ package struct ChunkReconciler: Sendable {
         if self.header != nil { self.wake() }
     }
 
-    private mutating func judge(_ findings: ChunkComparer.Findings, _ placement: Placement, _ disk: some ChunkInventory) {
+    private mutating func judge(_ findings: ChunkComparer.Findings, _ placement: Placement, _ disk: some ChunkInventory)
+    {
         let maxSlots = self.offeredSlots(for: findings.bytes, free: disk.freeBytes, placement)
         defer { self.maxSlots = maxSlots }
         if let site = placement.spread?.sites[self.me.node], !placement.next.isEmpty, maxSlots != self.maxSlots,

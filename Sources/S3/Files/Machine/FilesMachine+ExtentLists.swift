@@ -33,7 +33,9 @@ private struct ListUse {
 
 extension OrderedMap {
     fileprivate subscript(useOfList owner: UInt64) -> ListUse {
-        get { self[Key.listUse(owner)].map { ListUse(otherFiles: $0.word(at: 0), readers: $0.word(at: 8)) } ?? ListUse() }
+        get {
+            self[Key.listUse(owner)].map { ListUse(otherFiles: $0.word(at: 0), readers: $0.word(at: 8)) } ?? ListUse()
+        }
         set {
             let isPlain = newValue.otherFiles == 0 && newValue.readers == 0
             self[Key.listUse(owner)] = isPlain ? nil : [UInt8](words: newValue.otherFiles, newValue.readers)

@@ -12,7 +12,9 @@ extension FilesMachine {
         guard moves.count <= Relocation.maxMoves, Set(moves.map(\.place)).count == moves.count,
             moves.allSatisfy({ $0.old.chunk != Extent.hole && Int($0.start) + Int($0.old.length) <= Int(chunk.length) })
         else { throw .malformed }
-        let current = moves.filter { self.extent(at: $0.place) == $0.old && !self.map.hasReaders(ofList: $0.place.file) }
+        let current = moves.filter {
+            self.extent(at: $0.place) == $0.old && !self.map.hasReaders(ofList: $0.place.file)
+        }
         guard !current.isEmpty else { throw .changed }
         try self.takeReference(to: chunk, placement: placement)
         for _ in current.dropFirst() { self.retain(chunk.name) }

@@ -191,7 +191,8 @@ struct SimulatedSnapshots {
             return self.performRepair(action)
         case .spool(let group, let number, let offset, let bytes):
             let name = Self.spoolName(group)
-            guard self.disk.takesSnapshots, let file = offset == 0 ? self.disk.create(name) : self.disk.file(name) else {
+            guard self.disk.takesSnapshots, let file = offset == 0 ? self.disk.create(name) : self.disk.file(name)
+            else {
                 return .spooled(group, number: number, failure: Self.refusal)
             }
             self.disk.write(file, bytes, at: offset)

@@ -12,9 +12,13 @@ final class CopyAmbush {
     private unowned let world: World
     private let receiver: SimulatedNode
     private let step: Step
-    let killsSender: Bool
+    private let killsSender: Bool
     private(set) var hasStruck = false
     private var hasInstalled = false
+    /// The nodes that have said that they hold the snapshot.
+    private var holders: Set<NodeID> = []
+    /// The receiver was killed, or the only node that had its snapshot: the other may have let go of it before it was asked.
+    private(set) var mayRestartCopy = false
 
     init(_ world: World, on receiver: SimulatedNode) {
         let choice = Int(world.options.seed % UInt64(2 * Step.allCases.count))
@@ -26,6 +30,9 @@ final class CopyAmbush {
 
     /// After each turn of any core.
     func turned(_ core: NodeCore) {
+        for case (_, .copy(let message)) in core.effects.messages where message.group == .default {
+            if case .holds = message.body { self.holders.insert(core.configuration.me.node) }
+        }
         guard !self.hasStruck, core === self.receiver.core, self.steps(in: core.effects).contains(self.step) else {
             return
         }
@@ -33,6 +40,7 @@ final class CopyAmbush {
         let leader = core.groupStatus.first { $0.id == .default }?.leader
         let sender = self.world.nodes.first { $0.member.node == leader }
         let victim = (self.killsSender ? sender : nil) ?? self.receiver
+        self.mayRestartCopy = victim === self.receiver || self.holders.isSubset(of: [victim.member.node])
         self.world.after(0) { world in
             var draw = Random(seed: world.options.seed)
             world.kill(victim, &draw)

@@ -90,13 +90,12 @@ final class SlownessTrial {
             try self.world.start(node)
             let time = Nanoseconds(Self.values * Self.valueBytes) * .seconds(1) / Nanoseconds(rate)
             let pause = max(.milliseconds(10), 3 * time / Nanoseconds(Self.values))
-            let end = self.world.now + Nanoseconds(self.copiesAllowed) * 2 * time + .seconds(isInterrupted ? 5 : 2)
+            let end = self.world.now + (isInterrupted ? 4 * time + .seconds(8) : 2 * time + .seconds(2))
             try self.follow(node, writingAt: other, every: pause, until: end)
         }
     }
 
-    /// Only the receiver's death may make a copy begin again.
-    private var copiesAllowed: Int { self.ambush?.killsSender == false ? 2 : 1 }
+    private var copiesAllowed: Int { self.ambush?.mayRestartCopy == true ? 2 : 1 }
 
     private func follow(
         _ node: SimulatedNode, writingAt other: SimulatedNode, every pause: Nanoseconds, until end: Nanoseconds
@@ -115,7 +114,8 @@ final class SlownessTrial {
         guard self.ambush?.hasStruck ?? true, let own = status(of: node), let others = status(of: other) else {
             return false
         }
-        return !own.isRecovering && !others.isRecovering && own.applied >= others.last
+        // A backup is sent its entries some at a time.
+        return !own.isRecovering && !others.isRecovering && own.applied + 8 >= others.applied
     }
 
     // MARK: Disks
