@@ -57,7 +57,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: quick-build test-setup check-swift check-python check-quick-python
 .PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers scale
 
 help:
 	@echo "make check        lint and test the modules with uncommitted changes, or with changes SINCE=COMMIT"
@@ -113,6 +113,7 @@ help:
 	@echo "  bench           compare throughput and latency with Redis"
 	@echo "  peers           compare with PostgreSQL, Valkey (VALKEY=PATH) and a minimal log, and count instructions (ONLY=ROW)"
 	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
+	@echo "  scale           measure restarts, failovers, backups and more at two sizes (ONLY=kind, FRACTION=0.1, IDLE=seconds)"
 	@echo "  coverage        report the lines that runs with COVERAGE=1 have reached (ONLY=path lists the others)"
 	@echo "  lint, format    check the code's style and the manual's links; format the Swift code"
 
@@ -433,6 +434,10 @@ bench: $(NEEDS_FAST)
 
 peers: $(NEEDS_FAST) $(PYTHON)
 	$(HARNESS) Benchmarks/peers.py --kintsugi '$(FAST_PROGRAM)' $(if $(VALKEY),--valkey '$(VALKEY)') $(if $(ONLY),--only $(ONLY))
+
+scale: $(NEEDS_FAST) $(PYTHON)
+	@$(HARNESS) -m growth --kintsugi '$(FAST_PROGRAM)' --base-port $(BASE_PORT) $(if $(ONLY),--only $(ONLY)) \
+		$(if $(FRACTION),--fraction $(FRACTION)) $(if $(IDLE),--idle $(IDLE))
 
 bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'
