@@ -9,9 +9,10 @@ from growth.subject import SPACE, STEP_TIMEOUT
 from harness.nodes import NODES, Cluster, eventually
 
 # The nodes are quiet if together they use less than this share of a core, for this many seconds.
-QUIET_SHARE = 0.15
+# The share leaves room for the writes to the neighbouring cache.
+QUIET_SHARE = 0.25
 QUIET_SECONDS = 2
-QUIET_TIMEOUT = 60
+QUIET_TIMEOUT = 40
 
 
 def _describe_space(cluster: Cluster) -> Any:

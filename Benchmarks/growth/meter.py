@@ -13,7 +13,7 @@ from growth.processes import ProcessorClock
 from growth.subject import persist
 from harness.nodes import Cluster
 
-NEIGHBOUR_PERIOD = 0.025
+NEIGHBOUR_PERIOD = 0.05
 
 
 @dataclass(frozen=True)
