@@ -437,7 +437,7 @@ peers: $(NEEDS_FAST) $(PYTHON)
 
 scale: $(NEEDS_FAST) $(PYTHON)
 	@$(HARNESS) -m growth --kintsugi '$(FAST_PROGRAM)' --base-port $(BASE_PORT) $(if $(ONLY),--only $(ONLY)) \
-		$(if $(FRACTION),--fraction $(FRACTION)) $(if $(IDLE),--idle $(IDLE))
+		$(if $(FRACTION),--fraction $(FRACTION)) $(if $(IDLE),--idle $(IDLE)) $(if $(NO_BACKUPS),--no-backups)
 
 bars: $(NEEDS_FAST)
 	@Benchmarks/bars.py --program '$(abspath $(FAST_PROGRAM))'

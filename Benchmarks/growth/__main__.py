@@ -20,7 +20,7 @@ from growth import processes, report
 from growth.buckets import LargeFiles, SmallFiles
 from growth.cache import Cache
 from growth.databases import Embedded, Stock
-from growth.steps import Trial
+from growth.steps import Step, Trial
 from growth.subject import Subject
 from harness.nodes import NODES, Cluster, Failure
 
@@ -55,11 +55,12 @@ def fresh_cluster(options: argparse.Namespace) -> Iterator[Cluster]:
 def measure_size(name: str, count: int, options: argparse.Namespace) -> report.Outcome:
     kind = KINDS[name]
     outcome = report.Outcome(f"{count:,} {kind.unit} ({count * kind.item_bytes / 1e6:,.0f} MB)")
+    skipped = (Step.FIRST_BACKUP, Step.SECOND_BACKUP) if options.no_backups else ()
     show_progress(f"{name}, {outcome.size}")
     try:
         with fresh_cluster(options) as cluster:
             trial = Trial(kind(cluster, count), options.idle)
-            for step, cost in trial.run():
+            for step, cost in trial.run(skipped):
                 outcome.costs[step] = cost
                 figures = f"{cost.duration:9.4f} s, CPU {cost.processor:9.4f} s, neighbour {cost.neighbour_wait:.3f} s"
                 show_progress(f"  {step:14}{figures}")
@@ -84,6 +85,7 @@ def main() -> int:
     parser.add_argument("--only", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--fraction", type=float, default=1, help="multiplies both sizes")
     parser.add_argument("--idle", type=float, default=60, help="the seconds of the idle step")
+    parser.add_argument("--no-backups", action="store_true", help="leaves out both backups, which read all data")
     options = parser.parse_args()
     if options.fraction <= 0 or options.idle <= 0:
         parser.error("--fraction and --idle must be positive")

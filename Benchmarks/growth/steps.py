@@ -4,7 +4,7 @@ import os
 import shutil
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from enum import StrEnum
 from itertools import cycle
 from pathlib import Path
@@ -55,7 +55,7 @@ class Trial:
         self._notes = cycle(range(NOTES))
         self._leader = NODES[0]
 
-    def run(self) -> Iterator[tuple[Step, Cost]]:
+    def run(self, skipped: Collection[Step]) -> Iterator[tuple[Step, Cost]]:
         steps: dict[Step, Callable[[], Cost]] = {
             Step.FILL: self._fill,
             Step.IDLE: self._idle,
@@ -70,8 +70,9 @@ class Trial:
             Step.DROP: self._drop,
         }
         for step, perform in steps.items():
-            self._prepare()
-            yield step, perform()
+            if step not in skipped:
+                self._prepare()
+                yield step, perform()
 
     def _prepare(self) -> None:
         health.wait_until_whole(self._cluster)
