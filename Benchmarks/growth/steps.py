@@ -94,9 +94,11 @@ class Trial:
         return measure(self._cluster, self._leader, lambda: time.sleep(self._idle_seconds))
 
     def _write(self) -> Cost:
+        self._settle()
         return measure(self._cluster, self._leader, lambda: self._write_note(self._leader), SMALL_WRITES)
 
     def _status(self) -> Cost:
+        self._settle()
         return measure(self._cluster, self._leader, lambda: self._cluster.say("status"), STATUS_CALLS)
 
     def _back_up(self) -> Cost:
