@@ -46,8 +46,13 @@ def wait_until_whole(cluster: Cluster) -> None:
     eventually("every node to have all data", lambda: _is_whole(cluster), STEP_TIMEOUT)
 
 
+def wait_for_checkpoints(cluster: Cluster) -> None:
+    """An idle node paces a large checkpoint over minutes, so processor time does not show whether one runs."""
+    eventually("checkpoints to end", lambda: not any(cluster.folder.glob("?/snapshots/*.part")), STEP_TIMEOUT)
+
+
 def wait_until_quiet(cluster: Cluster) -> None:
-    """Lets checkpoints and other late work end. If the nodes stay busy, the idle step shows that."""
+    """Lets late work end. If the nodes stay busy, the idle step shows that."""
     for _ in range(QUIET_TIMEOUT // QUIET_SECONDS):
         clock = ProcessorClock(cluster)
         time.sleep(QUIET_SECONDS)

@@ -88,17 +88,20 @@ class Trial:
         self._subject.write(node, next(self._notes), size)
 
     def _fill(self) -> Cost:
-        return measure(self._cluster, self._leader, lambda: self._subject.fill(self._leader), aftermath=self._settle)
+        cost = measure(self._cluster, self._leader, lambda: self._subject.fill(self._leader))
+        self._settle()
+        return cost
 
     def _idle(self) -> Cost:
+        health.wait_for_checkpoints(self._cluster)
         return measure(self._cluster, self._leader, lambda: time.sleep(self._idle_seconds))
 
     def _write(self) -> Cost:
-        self._settle()
+        health.wait_for_checkpoints(self._cluster)
         return measure(self._cluster, self._leader, lambda: self._write_note(self._leader), SMALL_WRITES)
 
     def _status(self) -> Cost:
-        self._settle()
+        health.wait_for_checkpoints(self._cluster)
         return measure(self._cluster, self._leader, lambda: self._cluster.say("status"), STATUS_CALLS)
 
     def _back_up(self) -> Cost:
