@@ -30,6 +30,7 @@ extension Runtime {
         self.clients?.flush()
         if repliesGoFirst { self.sendMessages() }
         for action in self.core.effects.snapshots { self.perform(action) }
+        for state in self.core.effects.retiredStates { self.free(state) }
         if let (bytes, version) = self.core.effects.peerRuns { self.runs.submit(bytes, version: version) }
         if let bytes = self.core.effects.landmarks { self.landmarks.submit(bytes, version: 0) }
         if let (bytes, number) = self.core.effects.openIncidents {
@@ -48,6 +49,12 @@ extension Runtime {
         let wantsTurn = self.core.effects.wantsTurn
         self.core.effects.removeAll()
         return wantsTurn
+    }
+
+    /// The last reference goes on the snapshots' thread, after this turn has let go of its own.
+    private func free(_ state: any StateMachine) {
+        nonisolated(unsafe) let reference = Unmanaged<AnyObject>.passRetained(state)
+        self.loop.execute { [snapshots] in snapshots.perform { reference.release() } }
     }
 
     private func sendMessages() {

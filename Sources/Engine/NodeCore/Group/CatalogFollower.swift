@@ -236,6 +236,7 @@ final class CatalogFollower: CorePart {
         self.effects.snapshots.append(.abandonRepair(group.id))
         if group.incoming != nil { self.effects.snapshots.append(.abandonStaging(group.id)) }
         self.state.fetcher.end(copyOf: group)
+        self.state.loader.retireState(of: group)
         // What was wrong with it is over too.
         self.state.judge.endDivergence(of: group, "the copy of \(group.id) is not needed any more")
         if group.healing?.isScrubbed ?? false { self.book.countRot(repaired: 1) }

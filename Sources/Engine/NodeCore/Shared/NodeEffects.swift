@@ -16,6 +16,8 @@ package final class NodeEffects {
     package var replyBytes: [UInt8] = []
     package var replies: [Reply] = []
     package var snapshots: [SnapshotRequest] = []
+    /// Large states that nothing uses any more. Freeing one takes long, so the shell does that on another thread.
+    package var retiredStates: [any StateMachine] = []
     /// The journal durably names a newer snapshot of the group: files of older ones may go, and not before.
     ///
     /// 1. The journal names the snapshot at 50. The one at 100 is finished; its mark waits behind a slow sync.
@@ -52,6 +54,7 @@ package final class NodeEffects {
         self.replyBytes.empty()
         self.replies.empty()
         self.snapshots.empty()
+        self.retiredStates.empty()
         self.obsoleteSnapshots.empty()
         self.peerRuns = nil
         self.openIncidents = nil

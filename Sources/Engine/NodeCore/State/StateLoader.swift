@@ -4,6 +4,9 @@ package import Replication
 
 /// Begins to replace a group's state, with an empty one or with that of a snapshot file.
 package final class StateLoader: CorePart {
+    /// A smaller state is freed within a few milliseconds.
+    private static let largeStateBytes = 32 << 20
+
     /// Numbers the readings of snapshot files.
     private var loads: UInt64 = 0
 
@@ -46,6 +49,7 @@ package final class StateLoader: CorePart {
         of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
     ) {
         if group.id == .system { self.table.willReplaceCatalog() }
+        self.retireState(of: group)
         group.machine = machine
         group.halt = nil
         group.replay.begin()
@@ -53,6 +57,12 @@ package final class StateLoader: CorePart {
         group.host?.backlog = Backlog(after: index)
         guard group.hasClients else { return }
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: hasGoneBack || index > group.noticedIndex))
+    }
+
+    /// The state is about to lose its group. Only caches and buckets share nothing with the core loop.
+    func retireState(of group: Group) {
+        guard group.evicting != nil || group.isBucket, group.machine.usedMemory > Self.largeStateBytes else { return }
+        self.effects.retiredStates.append(group.machine)
     }
 
     /// Groups whose snapshot is to be read before they can serve, after a start; with the number of the reading.
