@@ -10,6 +10,8 @@ package final class BackupWriter {
     private var manifest: Manifest
     /// By tag.
     private var known: [[UInt8]: (piece: Piece, isUsed: Bool)] = [:]
+    /// Of the backup that this one builds on.
+    private var earlierSpaces: [Manifest.Space] = []
     private var pack: Pack
     private var packed: [UInt8] = []
     /// Full packs, until they make a `Wave`.
@@ -73,6 +75,7 @@ package final class BackupWriter {
     ///
     /// Corruption would pass from each backup to the next. So a share of the packs is read back, in turns.
     private func build(on parent: Manifest, checksAll: Bool) throws {
+        self.earlierSpaces = parent.spaces
         var inherited: [Pack: [Piece]] = [:]
         for index in try parent.spaces.flatMap({ try Piece.list(in: $0.index) }) {
             guard let pieces = try? Piece.list(in: self.repository.load(index)) else { continue }
@@ -143,10 +146,26 @@ package final class BackupWriter {
 
     func store(_ plain: [UInt8]) throws -> Piece {
         let tag = self.repository.seal.tag(of: plain)
-        let (piece, isUsed) = try self.known[tag] ?? (self.append(plain, tag: tag), false)
-        if !isUsed { self.manifest.packs[piece.pack.name, default: 0] += plain.count }
+        if self.known[tag] == nil { self.known[tag] = (try self.append(plain, tag: tag), false) }
+        return self.use(tag)
+    }
+
+    /// Nil unless this backup may share all of them.
+    func share(_ pieces: ArraySlice<Piece>) -> [Piece]? {
+        guard pieces.allSatisfy({ self.known[$0.tag] != nil }) else { return nil }
+        return pieces.map { self.use($0.tag) }
+    }
+
+    /// - Parameter tag: of a known piece.
+    private func use(_ tag: [UInt8]) -> Piece {
+        let (piece, isUsed) = self.known[tag]!
+        if !isUsed { self.manifest.packs[piece.pack.name, default: 0] += piece.range.count }
         self.known[tag] = (piece, true)
         return piece
+    }
+
+    func earlierStream(of name: String) -> EarlierStream? {
+        self.earlierSpaces.first { $0.definition.name == name }.flatMap { EarlierStream($0, in: self.repository) }
     }
 
     private func append(_ plain: [UInt8], tag: [UInt8]) throws -> Piece {

@@ -78,6 +78,26 @@ package final class SpaceWriter {
         if self.index.count >= Self.indexBytes { try self.storeIndex() }
     }
 
+    /// Nil if this backup builds on none that has the space.
+    package func earlierStream() -> EarlierStream? { self.backup.earlierStream(of: self.space.definition.name) }
+
+    /// Writes bytes of the earlier stream again, without reading them. Returns false, and writes nothing, unless they are whole
+    /// pieces that this backup may share.
+    package func reuse(_ range: Range<Int>, of earlier: EarlierStream) throws -> Bool {
+        guard let pieces = earlier.pieces(in: range).flatMap(self.backup.share) else { return false }
+        try self.cut()
+        for piece in pieces {
+            self.index += piece.encoded
+            self.space.bytes += piece.range.count
+            if self.index.count >= Self.indexBytes { try self.storeIndex() }
+        }
+        try self.keepAlive()
+        return true
+    }
+
+    /// Shows that work goes on that takes nothing from the cluster.
+    package func keepAlive() throws { try self.progress(0) }
+
     /// Takes back what `body` has written if it returns false.
     package func tentatively(_ body: () throws -> Bool) rethrows -> Bool {
         let before = (space: self.space, pending: self.pending, index: self.index, hash: self.hash)

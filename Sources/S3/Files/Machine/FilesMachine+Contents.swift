@@ -276,8 +276,11 @@ extension FilesMachine {
 
     /// Of a source that names other files.
     func pieces(of source: ContentSource, limit: Int) throws(FilesReply.Refusal) -> [ContentPiece] {
+        let sources = if case .several(let sources) = source { sources } else { [source] }
+        var stretches: [FileStretch] = []
+        for source in sources { stretches += try self.stretches(of: source) }
         var pieces: [ContentPiece] = []
-        for (file, offset, length) in try self.stretches(of: source) {
+        for (file, offset, length) in stretches {
             let found = self.pieces(of: file, self.record(file), from: offset, length: length, limit: limit)
             pieces += found
             // What is not whole has to be the last.

@@ -21,6 +21,8 @@ package enum MountRequest: Hashable, Sendable {
     indirect case numbered(MountTicket, MountRequest)
 
     package static let maxReadBytes: UInt64 = 4 << 20
+    /// Of one read by a backup. Each has at most 64 KiB.
+    package static let maxReadFiles = 64
     /// Of kind and length.
     package static let prefixBytes = 5
     package static let maxBytes = 1 << 20
@@ -142,9 +144,15 @@ package enum MountRequest: Hashable, Sendable {
         case .ask(.settings), .ask(.snapshots), .send(.setting), .send(.snapshot), .send(.dropSnapshot),
             .send(.restore), .send(.configure), .ask(.savedDirectory), .ask(.list):
             true
+        case .read(.several(let sources)): sources.count <= Self.maxReadFiles && sources.allSatisfy(Self.isSmallFile)
         case .numbered(_, let request): request.isForBackups
         case .ask, .read, .send, .store, .patch, .capacity, .following: false
         }
+    }
+
+    private static func isSmallFile(_ source: ContentSource) -> Bool {
+        guard case .file(_, _, _, _, let length) = source else { return false }
+        return length <= Self.maxReadBytes / UInt64(Self.maxReadFiles)
     }
 
     package var hasContents: Bool {
@@ -209,10 +217,20 @@ package enum MountRequest: Hashable, Sendable {
             .ask(.savedDirectory(key: key, snapshot: snapshot, after: after, limit: limit))
         case .ask(.object(let key, _, let range, let limit)):
             .ask(.object(key: key, snapshot: snapshot, range, limit: limit))
-        case .read(.file(let key, _, let number, let offset, let length)):
-            .read(.file(key: key, snapshot: snapshot, number: number, offset: offset, length: length))
+        case .read(let source): .read(source.of(snapshot: snapshot))
         case .ask(.inode(let query, _)): .ask(.inode(query, snapshot: snapshot))
-        case .ask, .read, .send, .store, .numbered, .patch, .capacity, .following: self
+        case .ask, .send, .store, .numbered, .patch, .capacity, .following: self
+        }
+    }
+}
+
+extension ContentSource {
+    fileprivate func of(snapshot: UInt64) -> ContentSource {
+        switch self {
+        case .file(let key, _, let number, let offset, let length):
+            .file(key: key, snapshot: snapshot, number: number, offset: offset, length: length)
+        case .several(let sources): .several(sources.map { $0.of(snapshot: snapshot) })
+        case .bytes, .chunks, .zeros, .parts, .inode: self
         }
     }
 }

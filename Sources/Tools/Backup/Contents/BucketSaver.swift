@@ -11,11 +11,13 @@ struct BucketSaver {
 
     private let snapshot: BucketClient
     private let writer: SpaceWriter
+    private let unchanged: UnchangedFiles?
     private var omitted = 0
 
     init(_ snapshot: BucketClient, to writer: SpaceWriter) {
         self.snapshot = snapshot
         self.writer = writer
+        self.unchanged = UnchangedFiles(for: writer)
     }
 
     mutating func saveTree() throws {
@@ -25,9 +27,10 @@ struct BucketSaver {
             let reply = try self.entries(of: directory, after: after, hasInodes: hasInodes)
             guard case .entries(let entries, let isTruncated) = reply else { throw BucketClient.unexpectedReply }
             if isTruncated, let last = entries.last { pending.append((directory, last.name)) }
+            var smallFiles = SmallFiles(among: entries, in: directory, of: self.snapshot)
             for entry in entries {
                 let key = directory + entry.name
-                if try !self.save(entry.file, at: key) { try self.omit(key) }
+                if try !self.save(entry.file, at: key, &smallFiles) { try self.omit(key) }
                 if key.last == UInt8(ascii: "/") { pending.append((key, [])) }
             }
         }
@@ -51,15 +54,16 @@ struct BucketSaver {
     }
 
     /// Returns false, and leaves nothing in the stream, if the file is damaged.
-    private func save(_ file: FileDescription?, at key: [UInt8]) throws -> Bool {
-        let record = RestoredEntry(key: key, file: file).encoded
+    private func save(_ file: FileDescription?, at key: [UInt8], _ smallFiles: inout SmallFiles) throws -> Bool {
+        let entry = RestoredEntry(key: key, file: file)
+        let record = entry.encoded
         guard let file, file.size > 0 else {
             try self.writer.write(record: record)
             return true
         }
         guard file.size > BucketLoader.smallBytes else {
-            var contents: [UInt8] = []
-            guard try self.read(file, at: key, into: { contents += $0 }) else { return false }
+            var contents = smallFiles.contents(of: file) ?? []
+            guard try !contents.isEmpty || self.read(file, at: key, into: { contents += $0 }) else { return false }
             try self.writer.write(record: record)
             try self.writer.write(contents[...])
             return true
@@ -68,6 +72,7 @@ struct BucketSaver {
         return try self.writer.tentatively {
             try self.writer.write(record: record)
             try self.writer.cut()
+            if try self.unchanged?.writeContents(of: entry, to: self.writer) == true { return true }
             let isWhole = try self.read(file, at: key) { try self.writer.write($0[...], inPiecesOf: Self.pieceBytes) }
             try self.writer.cut()
             return isWhole

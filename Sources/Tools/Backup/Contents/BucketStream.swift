@@ -20,10 +20,12 @@ struct BucketStream {
 
     /// Starts the reader again.
     ///
-    /// - Parameter prefix: of the keys that are wanted.
-    init(_ reader: SpaceReader, under prefix: [UInt8]) throws {
+    /// - Parameters:
+    ///   - prefix: of the keys that are wanted.
+    ///   - skipsContents: The caller wants only the entries.
+    init(_ reader: SpaceReader, under prefix: [UInt8], skipsContents: Bool = false) throws {
         try reader.rewind()
-        reader.isSelective = !prefix.isEmpty
+        reader.isSelective = skipsContents || !prefix.isEmpty
         var records = RepeatedRecords(of: reader)
         guard let lastNumber = UInt64(String(decoding: try records.next(), as: UTF8.self)) else {
             throw BackupError("the bucket's stream is malformed")
