@@ -110,8 +110,8 @@ ssize_t send(int socket, const void *bytes, size_t count, int flags) {
 """
 
 
-def build_shim(folder):
-    (folder / "shim.c").write_text(SHIM)
+def build_shim(folder, source=SHIM):
+    (folder / "shim.c").write_text(source)
     subprocess.run(["cc", "-shared", "-fPIC", "-o", folder / "shim.so", folder / "shim.c", "-ldl"], check=True)
     return folder / "shim.so"
 

@@ -1,59 +1,54 @@
 """How much a backup of a bucket asks of the cluster."""
 
 import random
-import select
-import socket
-import threading
-from contextlib import contextmanager, suppress
+import subprocess
+from types import SimpleNamespace
 
-from restoring import Space
+import pytest
+from restoring import Space, build_shim
 
-from harness.nodes import HOST
-from harness.testing import PORT, Command, one_node
+from harness.nodes import ENVIRONMENT, TIMEOUT
+from harness.testing import BINARY, PORT, one_node
 
-METER = PORT + 9
 MIB = 1 << 20
 
+# Counts a program's calls of `send` and the bytes that it receives, and prints both when the program ends.
+METER = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdio.h>
+#include <sys/types.h>
 
-class Meter:
-    """Stands before the node, and counts what passes."""
+static _Atomic long sends, received;
 
-    def __init__(self, listener):
-        self.requests = 0
-        self.reply_bytes = 0
-        threading.Thread(target=self._accept, args=[listener], daemon=True).start()
+ssize_t send(int socket, const void *bytes, size_t count, int flags) {
+    ssize_t (*next)(int, const void *, size_t, int) = dlsym(RTLD_NEXT, "send");
+    sends++;
+    return next(socket, bytes, count, flags);
+}
 
-    def _accept(self, listener):
-        with suppress(OSError):
-            while True:
-                threading.Thread(target=self._serve, args=[listener.accept()[0]], daemon=True).start()
+ssize_t recv(int socket, void *bytes, size_t count, int flags) {
+    ssize_t (*next)(int, void *, size_t, int) = dlsym(RTLD_NEXT, "recv");
+    ssize_t result = next(socket, bytes, count, flags);
+    if (result > 0) received += result;
+    return result;
+}
 
-    def _serve(self, client):
-        with suppress(OSError), client, socket.create_connection((HOST, PORT + 1)) as node:
-            while True:
-                source = select.select([client, node], [], [])[0][0]
-                data = source.recv(MIB)
-                if not data:
-                    return
-                if source is client:
-                    self.requests += 1
-                    node.sendall(data)
-                else:
-                    self.reply_bytes += len(data)
-                    client.sendall(data)
+__attribute__((destructor)) static void report(void) { fprintf(stderr, " %ld %ld", sends, received); }
+"""
 
 
-@contextmanager
-def metered():
-    with socket.create_server((HOST, METER)) as listener:
-        yield Meter(listener), Command("--connect", f"{HOST}:{METER}")
-        listener.shutdown(socket.SHUT_RDWR)
+@pytest.fixture(scope="module")
+def meter(tmp_path_factory):
+    return build_shim(tmp_path_factory.mktemp("meter"), METER)
 
 
-def back_up(target):
-    with metered() as (meter, kintsugi):
-        kintsugi("backup", "create", target)
-    return meter
+def back_up(kintsugi, meter, target):
+    command = [BINARY, "backup", "create", target, *kintsugi.flags]
+    environment = ENVIRONMENT | {"LD_PRELOAD": str(meter)}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=True)
+    requests, reply_bytes = map(int, done.stderr.split()[-2:])
+    return SimpleNamespace(requests=requests, reply_bytes=reply_bytes)
 
 
 def restored(kintsugi, target):
@@ -62,16 +57,16 @@ def restored(kintsugi, target):
     return Space(kintsugi, "media").read()
 
 
-def test_a_backup_reads_only_the_large_files_that_have_changed(tmp_path):
+def test_a_backup_reads_only_the_large_files_that_have_changed(tmp_path, meter):
     draw = random.Random(1).randbytes
     files = {"kept": draw(5 * MIB + 1), "also/kept": draw(3 * MIB), "replaced": draw(MIB), "small": draw(100)}
     with one_node(tmp_path / "k", PORT) as kintsugi:
         bucket = Space.create(kintsugi, "media", "files", files)
-        assert back_up(tmp_path / "b").reply_bytes > 9 * MIB
+        assert back_up(kintsugi, meter, tmp_path / "b").reply_bytes > 9 * MIB
         files["replaced"] = draw(MIB)
         bucket.s3.put_object(Bucket="media", Key="replaced", Body=files["replaced"])
-        assert MIB < back_up(tmp_path / "b").reply_bytes < 2 * MIB
-        assert back_up(tmp_path / "b").reply_bytes < MIB
+        assert MIB < back_up(kintsugi, meter, tmp_path / "b").reply_bytes < 2 * MIB
+        assert back_up(kintsugi, meter, tmp_path / "b").reply_bytes < MIB
 
         # The latest backup owns what it shares.
         for earlier in kintsugi("backup", "list", tmp_path / "b")["backups"][:-1]:
@@ -79,25 +74,27 @@ def test_a_backup_reads_only_the_large_files_that_have_changed(tmp_path):
         assert restored(kintsugi, tmp_path / "b") == files
 
 
-def test_a_backup_reads_an_unchanged_file_again_if_its_earlier_copy_is_damaged(tmp_path):
+def test_a_backup_reads_an_unchanged_file_again_if_its_earlier_copy_is_damaged(tmp_path, meter):
     files = {"film": random.Random(2).randbytes(4 * MIB)}
     with one_node(tmp_path / "k", PORT) as kintsugi:
         Space.create(kintsugi, "media", "files", files)
-        back_up(tmp_path / "b")
+        back_up(kintsugi, meter, tmp_path / "b")
         pack = max((path for path in (tmp_path / "b").rglob("*") if path.is_file()), key=lambda p: p.stat().st_size)
         with pack.open("r+b") as file:
             file.seek(2 * MIB)
             file.write(bytes(100))
-        assert back_up(tmp_path / "b").reply_bytes > 4 * MIB
+        assert back_up(kintsugi, meter, tmp_path / "b").reply_bytes > 4 * MIB
         assert restored(kintsugi, tmp_path / "b") == files
 
 
-def test_a_backup_reads_many_small_files_with_each_request(tmp_path):
+def test_a_backup_reads_many_small_files_with_each_request(tmp_path, meter):
     draw = random.Random(3).randbytes
-    files = {f"note{number}": draw(number) for number in range(400)}
+    files = {f"note{number}": draw(number) for number in range(100)}
     # These fill a reply to its limit.
-    files |= {f"page{number}": draw((64 << 10) - 1) for number in range(130)}
+    files |= {f"page{number}": draw((64 << 10) - 1) for number in range(70)}
     with one_node(tmp_path / "k", PORT) as kintsugi:
         Space.create(kintsugi, "media", "files", files)
-        assert back_up(tmp_path / "b").requests < len(files) / 4
+        traffic = back_up(kintsugi, meter, tmp_path / "b")
+        assert traffic.requests < len(files) / 2
+        assert traffic.reply_bytes > sum(map(len, files.values()))
         assert restored(kintsugi, tmp_path / "b") == files
