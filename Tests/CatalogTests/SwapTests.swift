@@ -97,6 +97,46 @@ import Testing
         try self.ask(.swap(staged: ["new"]))
     }
 
+    private func database(_ name: String, replaces: String? = nil) -> CatalogCommand {
+        var wish = SpaceTable.Wish(name: name, kind: replaces == nil ? .database : .postgres, members: self.members)
+        wish.replaces = replaces
+        return .create(wish)
+    }
+
+    private func freezes(_ name: String, markedBy marks: [String]) throws -> Bool {
+        SpaceTable.freezes(try #require(self.catalog.spaces[name]), markedBy: marks, among: self.catalog.spaces.spaces)
+    }
+
+    @Test func aConversionRetiresTheDatabaseAndMayBeRepeated() throws {
+        _ = self.apply(.raise(to: Feature.conversions.version))
+        let old = try self.ask(self.database("a"))
+        try self.ask(.protect(name: "a", isOn: true))
+        let staged = try self.ask(self.database("new", replaces: "a"))
+        self.expectRefusal(of: .convert(staged: "new", keptAs: "default"))
+        for _ in 0..<2 {
+            let converted = try self.ask(.convert(staged: "new", keptAs: "kept"))
+            #expect(converted.name == "a" && converted.group == staged.group && converted.isProtected)
+        }
+        #expect(self.catalog.spaces["kept"]?.group == old.group)
+        #expect(try self.freezes("kept", markedBy: ["new"]))
+        let copy = CatalogMachine(hashKey: HashKey(low: 1, high: 2))
+        try self.catalog.snapshot().withUnsafeBytes { try copy.restore($0) }
+        #expect(copy.spaces == self.catalog.spaces)
+    }
+
+    @Test func aMarkIsInForceExactlyWhileItsSpaceCanBeSwappedIn() throws {
+        _ = self.apply(.raise(to: Feature.conversions.version))
+        try self.ask(self.database("a"))
+        try self.ask(self.database("restored"))
+        try self.ask(self.database("new", replaces: "a"))
+        #expect(try self.freezes("a", markedBy: ["earlier", "new"]))
+        #expect(try !self.freezes("a", markedBy: ["earlier"]))
+        #expect(try !self.freezes("restored", markedBy: ["new"]))
+        try self.ask(.drop(name: "new"))
+        #expect(try !self.freezes("a", markedBy: ["new"]))
+        self.expectRefusal(of: .convert(staged: "new", keptAs: "kept"))
+    }
+
     @Test func aSnapshotKeepsTheMarks() throws {
         self.upgrade()
         try self.ask(self.cache("a"))

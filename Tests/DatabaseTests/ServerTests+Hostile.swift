@@ -4,7 +4,8 @@ import Testing
 /// What once ended a node, or held up all its writers.
 extension ServerTests {
     @Test(arguments: [
-        ("select fts3_tokenizer('simple')", "42000"), ("select '1e-9223372036854775808'::jsonb", "22003"),
+        ("select fts3_tokenizer('simple')", "42883"), ("select [fts3_tokenizer]('simple')", "42601"),
+        ("select '1e-9223372036854775808'::jsonb", "22003"),
         ("select pg_decimal('?', 2, 0, 0, 0)", "22012"), ("select format('%*s', '-9223372036854775808', 'a')", "22003"),
         ("select array_to_string(array['a', 'b', 'c', 'd', 'e'], repeat('b', 20000000))", "54000"),
         ("select regexp_replace(repeat('a', 100000), 'a+', repeat('\\&', 100000))", "54000"),
@@ -57,7 +58,7 @@ extension ServerTests {
         try await Self.withServer { _, ports in
             let client = try Self.connect(ports[0])
             let text = (0..<6).reduce("select 1") { inner, _ in
-                "select pg_typeof((\(inner))) group by cube (a, b, c, d, e, f)"
+                "select pg_typeof((\(inner))) from (values (1, 2, 3, 4, 5, 6)) t(a, b, c, d, e, f) group by cube (a, b, c, d, e, f)"
             }
             #expect(try client.query("set statement_timeout = 50; \(text)").errors == ["57014"])
         }

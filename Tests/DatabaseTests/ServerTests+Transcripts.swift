@@ -29,6 +29,7 @@ extension ServerTests {
         "decimals", "schemas", "enums", "constraints", "groups", "types", "merge", "citext", "timetz", "materialized",
         "edges", "migrations", "snapshots", "clauses", "characters", "equality", "overflow", "keys", "sequences",
         "nesting", "frameworks", "alterations", "actions", "defaults", "arguments", "names", "conversions",
+        "deferral", "corrections",
     ]
 
     @Test(arguments: Self.transcripts) func answersAsPostgreSQL(_ name: String) async throws {

@@ -144,11 +144,11 @@ import Testing
     /// Each operand is translated once, although most functions look at its type first. The translator asks whether it is cancelled
     /// every few hundred steps.
     @Test(arguments: [
-        "concat_ws(',', ", "abs(", "round(", "array_remove('{}', ", "format(", "gcd(1.5, ", "unknown(1) + (",
+        "concat_ws(',', ", "abs(", "round(", "array_remove('{}', ", "format(", "gcd(1, ", "typeof(1) + (",
     ])
     func nestingTakesFewSteps(_ call: String) throws {
         let text = "select " + String(repeating: call, count: 14) + "x" + String(repeating: ")", count: 14)
-        let statement = try PostgresLanguage.translate(text, Self.schema) { true }
+        let statement = try PostgresLanguage.translate(text + " from elsewhere", Self.schema) { true }
         #expect(statement?.tag == "SELECT")
     }
 

@@ -14,7 +14,7 @@ extension AdminRequest {
             .node(.list),
             .files(.usage):
             .anyUser
-        case .backup, .space(.swap), .space(.protect): .administrator
+        case .backup, .space(.swap), .space(.convert), .space(.protect): .administrator
         case .authority(let request): request == .show ? .anyUser : .administrator
         case .balance(let mode): mode == nil ? .anyUser : .administrator
         // A user gets the key of the password that it logged in with.
@@ -46,7 +46,7 @@ extension AdminRequest {
         case .backup(.spaces), .backup(.allSpaces), .backup(.status), .backup(.report), .backup(.archive),
             .backup(.flush), .backup(.note(.gap, _)):
             false
-        case .backup(.schedule), .backup(.note(.restored, _)), .space(.swap), .space(.protect): true
+        case .backup(.schedule), .backup(.note(.restored, _)), .space(.swap), .space(.convert), .space(.protect): true
         case .authority(let request): request != .show
         case .balance(let mode): mode != nil
         case .scrub(now: true), .resume, .transfer, .rotateKey, .space(.create), .space(.alter), .space(.drop),

@@ -73,6 +73,7 @@ extension SpaceRequest {
         case ("DROP", 2): self = .drop(name: words[1])
         case ("DROP", 3) where words[2].uppercased() == "FORCE": self = .forceDrop(name: words[1])
         case ("SWAP", 2...): self = .swap(staged: Array(words.dropFirst()))
+        case ("CONVERT", 3): self = .convert(staged: words[1], keptAs: words[2])
         case ("PROTECT", 2): self = .protect(name: words[1], isOn: true)
         case ("UNPROTECT", 2): self = .protect(name: words[1], isOn: false)
         case ("LIST", 2): self = .find(name: words[1])
@@ -151,6 +152,7 @@ extension SpaceRequest {
         case .drop(let name): ["DROP", name]
         case .forceDrop(let name): ["DROP", name, "FORCE"]
         case .swap(let staged): ["SWAP"] + staged
+        case .convert(let staged, let keptName): ["CONVERT", staged, keptName]
         case .protect(let name, let isOn): [isOn ? "PROTECT" : "UNPROTECT", name]
         case .find(let name): ["LIST", name]
         case .copy(let name): ["COPY", name]

@@ -39,6 +39,8 @@ package enum SpaceRequest: Codable, Equatable, Sendable {
     case forceDrop(name: String)
     /// Spaces that were created with `replaces` take their places, all or none. It may be repeated.
     case swap(staged: [String])
+    /// As `swap`, but the database that is replaced stays, read-only and under another name.
+    case convert(staged: String, keptAs: String)
     /// A protected space cannot be dropped or replaced.
     case protect(name: String, isOn: Bool)
     /// How far the asked node's copy has come.

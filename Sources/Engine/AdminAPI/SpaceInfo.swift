@@ -62,6 +62,8 @@ package struct SpaceInfo: Codable, Equatable, Sendable {
     package var slots: [Int]?
     /// True if it cannot be dropped or replaced, and otherwise missing.
     package var protected: Bool?
+    /// True if `space convert` has replaced it. It takes no writes.
+    package var retired: Bool?
     /// While a restore builds it: the space whose place it is to take.
     package var replaces: String?
     /// Only in the reply to `SpaceRequest.find`.

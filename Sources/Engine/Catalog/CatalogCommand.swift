@@ -33,6 +33,8 @@ package enum CatalogCommand: Sendable {
     case layout(Layout.Change)
     /// From version 8 on: staged spaces take the places that they were built for, all or none. Answered with the first.
     case swap(staged: [String])
+    /// From version 10 on: as `swap`, but the live space is retired under another name. Answered with the new space.
+    case convert(staged: String, keptAs: String)
     /// From version 8 on. Answered with the space.
     case protect(name: String, isOn: Bool)
     /// From version 8 on. 0 removes the limit. Answered with the space.
@@ -65,6 +67,7 @@ package enum CatalogCommand: Sendable {
         /// A `create` whose wish replaces another space.
         case stage = 20
         case swap = 21
+        case convert = 40
         case protect = 22
         case setDiskQuota = 23
         /// u8 read mode, and then as `alter`.
@@ -92,6 +95,7 @@ package enum CatalogCommand: Sendable {
             case .backups: .backups
             case .layout: .balancing
             case .stage, .swap, .protect: .spaceSwaps
+            case .convert: .conversions
             case .setDiskQuota: .diskQuotas
             case .alterWithReads: .readLeases
             case .crashed, .halt: .crashContainment
@@ -124,6 +128,7 @@ package enum CatalogCommand: Sendable {
         case .backups: .backups
         case .layout: .layout
         case .swap: .swap
+        case .convert: .convert
         case .protect: .protect
         case .setDiskQuota: .setDiskQuota
         case .crashed(let crash, _): crash.lackedMemory ? .ranOutOfMemory : .crashed
@@ -149,6 +154,9 @@ package enum CatalogCommand: Sendable {
             if let name = wish.replaces { out.put(name) }
         case .swap(let staged):
             out.list(staged) { $0.put($1) }
+        case .convert(let staged, let keptName):
+            out.put(staged)
+            out.put(keptName)
         case .protect(let name, let isOn):
             out.put(name)
             out.put(UInt8(isOn ? 1 : 0))

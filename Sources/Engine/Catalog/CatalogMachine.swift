@@ -95,7 +95,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .accounts:
                 try self.changeAccounts(&reader)
                 call.reply.append(contentsOf: Self.done)
-            case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .protect:
+            case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .convert, .protect:
                 var reply = FieldWriter()
                 reply.put(try self.changeSpaces(opcode, &reader))
                 self.openLedger(at: call.time)
@@ -291,6 +291,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
         } else if opcode == .swap, let staged = reader.list({ $0.text() }) {
             space = try spaces.swap(staged, version: self.version)
             for old in self.spaces.spaces where spaces[old.group.id] == nil { self.records[old.group.id] = nil }
+        } else if opcode == .convert, let staged = reader.text(), let keptName = reader.text() {
+            space = try spaces.convert(to: staged, keeping: keptName, version: self.version)
         } else if opcode == .protect, let name = reader.text(),
             let isOn = reader.take(UInt8.self)
         {

@@ -96,6 +96,7 @@ struct FieldWriter {
             record.put(space.group.members)
             var marks: SpaceMarks = []
             if space.isProtected { marks.insert(.isProtected) }
+            if space.isRetired { marks.insert(.isRetired) }
             if space.diskQuota != nil { marks.insert(.hasDiskQuota) }
             if space.reads.hasHadLeases { marks.insert(.hasHadLeases) }
             if space.reads.mode == .lease { marks.insert(.readsByLease) }
@@ -120,6 +121,7 @@ private struct SpaceMarks: OptionSet {
     static let hasDiskQuota = SpaceMarks(rawValue: 2)
     static let hasHadLeases = SpaceMarks(rawValue: 4)
     static let readsByLease = SpaceMarks(rawValue: 8)
+    static let isRetired = SpaceMarks(rawValue: 16)
 }
 
 /// Reads what `FieldWriter` wrote, from bytes that may end anywhere: nil past the end, or where a value is none.
@@ -251,6 +253,7 @@ struct FieldReader {
         space.quota = rest.take(UInt64.self).flatMap { $0 == 0 ? nil : Int(clamping: $0) }
         let marks = SpaceMarks(rawValue: rest.take(UInt8.self) ?? 0)
         space.isProtected = marks.contains(.isProtected)
+        space.isRetired = marks.contains(.isRetired)
         if marks.contains(.hasDiskQuota) { space.diskQuota = rest.take(UInt64.self).map { Int(clamping: $0) } }
         if marks.contains(.hasHadLeases) { space.reads.choose(.lease) }
         space.reads.choose(marks.contains(.readsByLease) ? .lease : .quorum)

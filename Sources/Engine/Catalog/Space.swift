@@ -24,6 +24,8 @@ package struct Space: Equatable, Sendable {
     package var shard: SpaceShard?
     /// It cannot be dropped or replaced.
     package var isProtected = false
+    /// A conversion has put another space in its place. It takes no writes.
+    package var isRetired = false
     /// Set if a restore has built it beside another space, or is doing so.
     package var succession: Succession?
 

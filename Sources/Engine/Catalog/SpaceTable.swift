@@ -357,6 +357,38 @@ package struct SpaceTable: Equatable, Sendable {
         return self[first.group.id] ?? first
     }
 
+    /// Retires the live space under `keptName`, and swaps the staged one in. Repeating it changes nothing.
+    mutating func convert(to stagedName: String, keeping keptName: String, version: UInt16) throws(CatalogRefusal)
+        -> Space
+    {
+        guard let staged = self[stagedName], staged.isStaged else {
+            return try self.swap([stagedName], version: version)
+        }
+        let at = try self.position(of: staged.lastingName)
+        let live = self.spaces[at]
+        guard live.kind == .database, live.group.id < staged.group.id else {
+            throw CatalogRefusal("'\(live.name)' is not the database that was copied")
+        }
+        guard Self.isName(keptName, of: live.kind), self[keptName] == nil else {
+            throw CatalogRefusal("the name '\(keptName)' is taken, or is not a name for a space")
+        }
+        var table = self
+        table.spaces[at].name = keptName
+        table.spaces[at].succession = nil
+        table.spaces[at].isRetired = true
+        _ = try table.swap([stagedName], version: version)
+        self = table
+        return live.isProtected ? try self.protect(live.name, isOn: true) : self[staged.group.id] ?? staged
+    }
+
+    /// Whether a database refuses writes (docs/decisions/0096-converting-a-database.md).
+    ///
+    /// - Parameter stagedNames: the conversions that have left their mark in the database.
+    package static func freezes(_ database: Space, markedBy stagedNames: [String], among spaces: [Space]) -> Bool {
+        database.isRetired
+            || spaces.contains { $0.isStaged && $0.lastingName == database.name && stagedNames.contains($0.name) }
+    }
+
     private mutating func rename(_ staged: Space, number: UInt32?) throws(CatalogRefusal) {
         let first = try self.position(of: staged.name)
         if staged.rules.holdsKeys {

@@ -8,6 +8,10 @@ package enum Feature: Sendable {
     case placedCaches
     case sealedScripts, stampedCommits
     case pagedSnapshots
+    /// A database can be converted to the kind `postgres`.
+    case conversions
+    /// A database's definitions keep their source, and call functions that earlier releases lack.
+    case sourcedDefinitions
     case users, backups, chosenNumbers, stockPostgres
     /// Quotas, eviction, tombstones in checkpoints, and arithmetic that agrees on every processor.
     case eviction
@@ -105,6 +109,7 @@ package enum Feature: Sendable {
         case .placedCaches: 4
         case .sealedScripts, .stampedCommits: 5
         case .pagedSnapshots: 6
+        case .conversions, .sourcedDefinitions: 10
         case .users, .backups, .chosenNumbers, .stockPostgres, .eviction, .balancing, .shards, .placedDatabases,
             .latePlacement, .recovery, .contentInquiries, .packs, .spreadChunks, .mountSessions, .inodes,
             .bucketSettings, .reservedSequences, .heartbeatChallenges, .provedRefusals:

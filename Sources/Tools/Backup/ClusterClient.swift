@@ -87,6 +87,11 @@ package final class ClusterClient {
         throw ClientError(description: error.message, cause: error)
     }
 
+    /// A node brings its catalog up to date before it lists the spaces.
+    func awaitCatalogs() {
+        for node in self.nodes { _ = try? self.askOnce(.space(.list), at: node, for: SpaceList.self) }
+    }
+
     /// Nil until the cluster's first backup or schedule.
     package func history() throws -> HistoryName? {
         let status = try self.ask(.backup(.status), for: BackupStatus.self)

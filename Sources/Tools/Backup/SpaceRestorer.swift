@@ -262,7 +262,7 @@ final class SpaceRestorer {
             throw BackupError("swapping: \(error). \(outcome)")
         }
         self.lastDrop = self.cluster.host.now
-        self.awaitCatalogs()
+        self.cluster.awaitCatalogs()
     }
 
     func space(named name: String) throws -> SpaceInfo? {
@@ -273,7 +273,7 @@ final class SpaceRestorer {
     func room(for space: SpaceInfo, insteadOf live: SpaceInfo? = nil, isEnough: (RestoreRoom) -> Bool) throws
         -> RestoreRoom
     {
-        self.awaitCatalogs()
+        self.cluster.awaitCatalogs()
         let others = try self.cluster.ask(.space(.list), for: SpaceList.self).spaces.filter { $0.name != live?.name }
         while true {
             var resources: [Int: NodeReport.Resources] = [:]
@@ -302,11 +302,6 @@ final class SpaceRestorer {
             spaces.contains(where: { $0.name == name }) || spaces[..<own].contains(where: { $0.replaces == name })
         else { return }
         throw BackupError("somebody else has created '\(name)' during the restore")
-    }
-
-    /// A node brings its catalog up to date before it lists the spaces.
-    private func awaitCatalogs() {
-        for node in self.cluster.nodes { _ = try? self.cluster.askOnce(.space(.list), at: node, for: SpaceList.self) }
     }
 
     private func limit(_ name: String, as wanted: SpaceSettings) throws {

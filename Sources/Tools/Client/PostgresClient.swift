@@ -3,6 +3,8 @@ import Digests
 /// A small blocking client of PostgreSQL's protocol, for what the command line moves in and out of a database.
 package final class PostgresClient {
     private let socket: ClientSocket
+    /// The bodies of the ParameterStatus messages of the login.
+    package private(set) var reportedSettings: [[UInt8]] = []
 
     /// - Throws: `ClientError`, with the SQLSTATE where the server refuses.
     package init(
@@ -26,6 +28,7 @@ package final class PostgresClient {
         while true {
             let (kind, body) = try self.read()
             guard kind != UInt8(ascii: "Z") else { return }
+            if kind == UInt8(ascii: "S") { self.reportedSettings.append(Array(body)) }
             guard kind == UInt8(ascii: "R"), body.prefix(4) == [0, 0, 0, 10] else { continue }
             guard let password = access.password else {
                 throw ClientError(description: "the nodes want a password: give it with --password-file FILE")
@@ -66,6 +69,18 @@ package final class PostgresClient {
         _ = try self.end()
     }
 
+    /// The rows of a query with one column. NULL is an empty text.
+    package func column(_ query: String) throws(ClientError) -> [String] {
+        try self.send("Q", Array(query.utf8) + [0])
+        var values: [String] = []
+        while true {
+            let (kind, body) = try self.read()
+            if kind == UInt8(ascii: "Z") { return values }
+            // The number of columns and the value's length come first.
+            if kind == UInt8(ascii: "D") { values.append(String(decoding: body.dropFirst(6), as: UTF8.self)) }
+        }
+    }
+
     /// Runs `COPY … TO STDOUT`.
     package func copyOut(_ text: String, _ take: (ArraySlice<UInt8>) throws -> Void) throws {
         try self.beginCopyOut(text)
@@ -96,17 +111,31 @@ package final class PostgresClient {
         try self.end()
     }
 
+    /// Sends another client's simple query, and hands over each message of the answer, errors included.
+    package func relay(query body: [UInt8], _ take: (_ kind: UInt8, ArraySlice<UInt8>) throws -> Void) throws {
+        try self.send("Q", body)
+        while true {
+            let (kind, body) = try self.message()
+            try take(kind, body)
+            if kind == UInt8(ascii: "Z") { return }
+        }
+    }
+
     /// Up to ReadyForQuery.
     private func end() throws(ClientError) {
         while try self.read().kind != UInt8(ascii: "Z") {}
     }
 
-    private func read() throws(ClientError) -> (kind: UInt8, body: ArraySlice<UInt8>) {
+    private func message() throws(ClientError) -> (kind: UInt8, body: ArraySlice<UInt8>) {
         let head = Array(try self.socket.take(5))
         let length = head[1...].reduce(0) { $0 << 8 | Int($1) }
         guard length >= 4, length < 1 << 30 else { throw ClientError(description: "a reply that does not parse") }
-        let body = try self.socket.take(length - 4)
-        guard head[0] == UInt8(ascii: "E") else { return (head[0], body) }
+        return (head[0], try self.socket.take(length - 4))
+    }
+
+    private func read() throws(ClientError) -> (kind: UInt8, body: ArraySlice<UInt8>) {
+        let (kind, body) = try self.message()
+        guard kind == UInt8(ascii: "E") else { return (kind, body) }
         let fields = body.split(separator: 0)
         func field(_ name: UInt8) -> String? {
             fields.first { $0.first == name }.map { String(decoding: $0.dropFirst(), as: UTF8.self) }

@@ -42,6 +42,16 @@ extension AdminService {
                 return completion(.failure(SpaceRequest.usage))
             }
             self.withSwapVersion(completion) { self.node.swapOnceArchived(staged, reply) }
+        case .convert(let staged, let keptName):
+            guard [staged, keptName].allSatisfy({ SpaceTable.isName($0, of: .standard) }) else {
+                return completion(.failure(SpaceRequest.usage))
+            }
+            self.withAgreedAccounts(completion) { _ in
+                guard self.core.hasAgreed(on: .conversions) else {
+                    return completion(.failure(.refused("a conversion needs all nodes to be upgraded")))
+                }
+                self.node.change(.convert(staged: staged, keptAs: keptName), reply)
+            }
         case .protect(let name, let isOn):
             guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
             self.withSwapVersion(completion) { self.node.change(.protect(name: name, isOn: isOn), reply) }
@@ -223,6 +233,7 @@ extension AdminService {
         info.reads = space.reads.mode.name
         info.slots = space.shard.map { [$0.slots.lowerBound, $0.slots.upperBound - 1] }
         if space.isProtected { info.protected = true }
+        if space.isRetired { info.retired = true }
         if space.isStaged { info.replaces = space.lastingName }
         if space.rules.isSupervised { self.node.supervisor?.amend(&info, of: space.group.id) }
         if let spread { self.amend(&info, by: spread) }

@@ -11,7 +11,7 @@ extension AdminService {
         guard let supervisor = self.node.supervisor else { return false }
         func space(_ name: String) -> Space? { self.core.spaces.first { $0.name == name && $0.rules.isSupervised } }
         switch request {
-        case .list, .find, .drop, .forceDrop, .swap, .protect, .skip, .retry: return false
+        case .list, .find, .drop, .forceDrop, .swap, .convert, .protect, .skip, .retry: return false
         case .create(let name, let kind, let settings):
             guard let kind = kind.flatMap({ SpaceKind(name: $0.text) }), kind.rules.isSupervised else {
                 return Self.refusePostgresOptions(settings, completion)

@@ -37,12 +37,15 @@ static inline void pg_visit(ProtobufCMessage *message, const ProtobufCMessageDes
   }
 }
 
-static inline void pg_visit_relations(PgQuery__Node *node, void (*visit)(ProtobufCMessage *, void *), void *context) {
-  pg_visit(&node->base, &pg_query__range_var__descriptor, visit, context);
+static inline const ProtobufCMessageDescriptor *pg_relation_descriptor(void) { return &pg_query__range_var__descriptor; }
+static inline const ProtobufCMessageDescriptor *pg_type_name_descriptor(void) { return &pg_query__type_name__descriptor; }
+
+static inline const ProtobufCMessageDescriptor *pg_common_table_descriptor(void) {
+  return &pg_query__common_table_expr__descriptor;
 }
 
-static inline void pg_visit_common_tables(PgQuery__Node *node, void (*visit)(ProtobufCMessage *, void *), void *context) {
-  pg_visit(&node->base, &pg_query__common_table_expr__descriptor, visit, context);
+static inline const ProtobufCMessageDescriptor *pg_column_reference_descriptor(void) {
+  return &pg_query__column_ref__descriptor;
 }
 
 /// Its fields are all kinds of message that a tree can have.

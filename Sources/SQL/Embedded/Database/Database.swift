@@ -93,6 +93,7 @@ package final class Database: @unchecked Sendable {
     var answeredQuestions: UInt64 = 0
     /// Since when somebody has waited for a page that is bad on the disk.
     var damagedSince: Deadline?
+    private var renewalDue = Deadline(nanoseconds: 0)
     /// Why nothing is done any more.
     var end: DatabaseError?
     var isStopped: Bool { self.end != nil }
@@ -152,6 +153,15 @@ package final class Database: @unchecked Sendable {
         self.monitor.locked {
             self.missed[node] = self.monitor.now.advanced(milliseconds: 1000)
             self.work.signal()
+        }
+    }
+
+    /// Whether the caller is to look for outdated definitions. One session in ten minutes is.
+    package func claimRenewal() -> Bool {
+        self.monitor.locked {
+            guard self.monitor.now >= self.renewalDue else { return false }
+            self.renewalDue = self.monitor.now.advanced(milliseconds: 600_000)
+            return true
         }
     }
 

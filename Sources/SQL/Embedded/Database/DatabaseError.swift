@@ -29,6 +29,8 @@ package enum DatabaseError: Error, Equatable {
     case unreadable
     /// Nothing is ever written to this database.
     case readOnly
+    /// The database is being converted to another kind, or has been.
+    case frozen
     /// The session's user may only read.
     case denied
 }

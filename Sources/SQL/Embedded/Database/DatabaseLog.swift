@@ -9,8 +9,12 @@ package protocol DatabaseLog: Sendable {
     func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void)
     /// Reads the group: answered once this node's machine has shown its observer a state no older than this call.
     func catchUp(_ query: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void)
+    /// Whether one of the conversions that have left a mark in the database is under way, or has succeeded. It waits
+    /// for the answer, and false is final for these names.
+    func isFrozen(byOneOf stagedNames: [String]) throws(DatabaseError) -> Bool
 }
 
 extension DatabaseLog {
+    package func isFrozen(byOneOf stagedNames: [String]) throws(DatabaseError) -> Bool { false }
     package var takesWrites: Bool { true }
 }

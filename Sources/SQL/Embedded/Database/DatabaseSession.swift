@@ -25,6 +25,8 @@ package final class DatabaseSession {
     /// When it last saw anything.
     private var lineage: UInt64 = 0
     var turn: Turn?
+    /// The last schema that no conversion has frozen.
+    var unfrozenSchema: SchemaIdentity?
     var draws = SequenceDraws()
     /// By the number of savepoints that were open.
     var drawsSinceSavepoint: [Int: SequenceDraws] = [:]
@@ -154,6 +156,7 @@ package final class DatabaseSession {
             self.statements = [:]
             self.watcher = self.watcher == nil ? RowWatcher(self.connection!) : nil
         }
+        try self.refuseIfFrozen(in: turn)
         if try self.skipForfeitedNumbers(in: turn) { return try self.beginWriting(until: deadline) }
         self.connection!.file.show(turn.pages, isWritable: true)
         self.watcher?.begin(savepoints: self.savepoints.count)
@@ -167,6 +170,20 @@ package final class DatabaseSession {
         self.statements = [:]
         try self.connection!.redefine(table, as: definition)
     }
+
+    /// See `SQLiteConnection.pretend`. The transaction has to be writing.
+    package func pretend(_ definitions: [(table: String, definition: String)]) throws {
+        self.statements = [:]
+        try self.connection!.pretend(definitions)
+    }
+
+    package func stopPretending() {
+        self.statements = [:]
+        try? self.connection?.pretend([])
+    }
+
+    /// Whether the transaction could not commit now, because of a deferred foreign key.
+    package var hasDeferredViolations: Bool { self.isWriting && self.connection?.hasDeferredViolations ?? false }
 
     /// See `SQLiteConnection.enforce`.
     package func enforce(triggers: Bool, foreignKeys: Bool) {

@@ -10,6 +10,8 @@ package struct SQLiteError: Error, CustomStringConvertible {
     package var offset: Int32
     /// Where a page could not be read: why.
     package var cause: DatabaseError?
+    /// SQLite could not compile the statement.
+    package var isOfCompilation = false
 
     package init(code: Int32, message: String, offset: Int32 = -1) {
         self.code = code
@@ -217,6 +219,40 @@ package final class SQLiteConnection {
             """)
     }
 
+    /// Makes this connection work with other texts for some tables, until it next reads its schema. The stored texts are
+    /// put back at once, and the schema's number stays, so no other connection notices.
+    func pretend(_ definitions: [(table: String, definition: String)]) throws(SQLiteError) {
+        self.isTrusted = true
+        sqlite_guard_schema(self.handle, 0)
+        defer {
+            sqlite_guard_schema(self.handle, 1)
+            self.isTrusted = false
+        }
+        var (changes, restorations) = ("", "")
+        for (table, definition) in definitions {
+            let row = "WHERE type = 'table' AND name = \(literal(table))"
+            guard let query = try self.prepare("SELECT sql FROM main.sqlite_schema \(row)"), try query.step(),
+                case .text(let stored) = query[column: 0]
+            else { continue }
+            query.reset()
+            changes += "UPDATE main.sqlite_schema SET sql = \(literal(definition)) \(row);"
+            restorations += "UPDATE main.sqlite_schema SET sql = \(literal(stored)) \(row);"
+        }
+        guard !changes.isEmpty else { return try self.run("PRAGMA writable_schema = RESET") }
+        try self.run(
+            """
+            PRAGMA writable_schema = ON; \(changes) PRAGMA writable_schema = RESET;
+            SELECT 1 FROM main.sqlite_schema LIMIT 0;
+            PRAGMA writable_schema = ON; \(restorations) PRAGMA writable_schema = OFF;
+            """)
+    }
+
+    var hasDeferredViolations: Bool {
+        var (current, highest): (Int32, Int32) = (0, 0)
+        sqlite3_db_status(self.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &current, &highest, 0)
+        return current != 0
+    }
+
     fileprivate func noteDefinition() { self.definitions += 1 }
 
     /// A column that a view reads.
@@ -246,7 +282,11 @@ package final class SQLiteConnection {
         if result != SQLITE_OK, self.isCompilingTooLong() {
             throw SQLiteError(code: SQLITE_INTERRUPT, message: "interrupted")
         }
-        guard result == SQLITE_OK else { throw self.error(result) }
+        guard result == SQLITE_OK else {
+            var error = self.error(result)
+            error.isOfCompilation = error.code == SQLITE_ERROR
+            throw error
+        }
         return statement.map { SQLiteStatement($0, of: self) }
     }
 

@@ -98,6 +98,24 @@ package enum PostgresLanguage {
         _ text: String, _ schema: Schema, types: [Int: PostgresType] = [:], in zone: Zone = .utc,
         isCancelled: @escaping () -> Bool = { false }
     ) throws -> Statement? {
+        do {
+            return try self.parse(text) { root in
+                let translator = Translator(schema, in: zone)
+                translator.parameters = types
+                translator.isCancelled = isCancelled
+                return try translator.translate(root, text)
+            }
+        } catch let error as GrammarError {
+            return Statement(action: .native(error.reason), sql: [text], tag: "")
+        }
+    }
+
+    private struct GrammarError: Error {
+        var reason: LanguageError
+    }
+
+    /// - Parameter body: gets the statement's tree, which is freed afterwards. It is not called for an empty text.
+    static func parse<Result>(_ text: String, _ body: (Node) throws -> Result?) throws -> Result? {
         guard !Chains.isTooDeep(text) else {
             throw LanguageError("54001", "the statement is nested too deeply")
         }
@@ -107,7 +125,7 @@ package enum PostgresLanguage {
         if let error = parsed.error?.pointee {
             let message = error.message.map { String(cString: $0) } ?? "syntax error"
             let position = error.cursorpos > 0 ? Int(error.cursorpos) : nil
-            return Statement(action: .native(LanguageError("42601", message, position: position)), sql: [text], tag: "")
+            throw GrammarError(reason: LanguageError("42601", message, position: position))
         }
         let tree = parsed.parse_tree.data.withMemoryRebound(to: UInt8.self, capacity: parsed.parse_tree.len) {
             pg_query__parse_result__unpack(nil, parsed.parse_tree.len, $0)
@@ -118,10 +136,7 @@ package enum PostgresLanguage {
         guard tree.pointee.n_stmts == 1 else {
             throw LanguageError("42601", "cannot insert multiple commands into a prepared statement")
         }
-        let translator = Translator(schema, in: zone)
-        translator.parameters = types
-        translator.isCancelled = isCancelled
-        return try translator.translate(first.pointee.stmt, text)
+        return try body(first.pointee.stmt)
     }
 }
 
@@ -136,6 +151,8 @@ extension Translator {
         if let conflict = self.nameConflict { throw LanguageError.unsupported(conflict) }
         statement.parameters = self.parameters
         statement.parameterCount = max(self.parameterCount, self.parameters.keys.max() ?? 0)
+        statement.hasResolvedNames = !self.gate.leavesNames
+        statement.warnings = self.gate.warnings
         statement.isImpatient = self.isImpatient
         statement.claimsWork = self.claimsWork
         statement.redefinitions += self.repairs.redefinitions()
@@ -194,6 +211,8 @@ extension Translator {
         case PG_QUERY__NODE__NODE_VIEW_STMT:
             let view = value.view_stmt.pointee
             self.definesSchema = true
+            // A view answers as its query would, in the zone of the session that reads it.
+            if self.schema.isCurrent { self.zoneOverride = true }
             let name = quoted(try self.newName(view.view.pointee))
             let query = try self.select(view.query.asSelect)
             let source = self.source(of: view.query).map { ViewSource.note($0, of: query.sql) } ?? ""
@@ -203,7 +222,7 @@ extension Translator {
             var result = Statement(
                 action: .run(writes: true),
                 sql: (view.replace != 0 ? ["DROP VIEW IF EXISTS \(isTemporary ? "temp" : "main").\(name)"] : []) + [
-                    "CREATE \(isTemporary ? "TEMP " : "")VIEW \(name)\(list)\(Self.note(of: query.columns))\(source) AS \(query.sql)",
+                    "CREATE \(isTemporary ? "TEMP " : "")VIEW \(name)\(list)\(self.note(of: query.columns))\(source) AS \(query.sql)",
                     // SQLite looks at it only now, and a broken one would be in the way of each ALTER TABLE.
                     "SELECT 1 FROM \(name) LIMIT 0",
                 ],
@@ -245,9 +264,12 @@ extension Translator {
     }
 
     /// SQLite keeps no types of a view's expressions, but the comment.
-    static func note(of columns: [OutputColumn]?) -> String {
+    func note(of columns: [OutputColumn]?) -> String {
         guard let columns, columns.contains(where: { $0.type != nil }) else { return "" }
-        let types = columns.map { $0.type?.declaration ?? "" }.joined(separator: "|")
+        let types = columns.map { column in
+            guard self.schema.isCurrent else { return column.type?.declaration ?? "" }
+            return column.isLoose ? "" : column.type?.viewDeclaration ?? ""
+        }.joined(separator: "|")
         return " \(Schema.typesMark)\(CommentText.escaped(types)) */"
     }
 
@@ -394,17 +416,20 @@ extension Translator {
         case PG_QUERY__NODE__NODE_CREATE_ENUM_STMT: return try self.createEnumeration(value.create_enum_stmt.pointee)
         case PG_QUERY__NODE__NODE_ALTER_ENUM_STMT: return try self.alterEnumeration(value.alter_enum_stmt.pointee)
         case PG_QUERY__NODE__NODE_CREATE_SCHEMA_STMT: return try self.createSchema(value.create_schema_stmt.pointee)
-        // Deferred constraints are looked at by COMMIT, whatever this says.
-        case PG_QUERY__NODE__NODE_CONSTRAINTS_SET_STMT: return nothing("SET CONSTRAINTS")
+        case PG_QUERY__NODE__NODE_CONSTRAINTS_SET_STMT:
+            let set = value.constraints_set_stmt.pointee
+            let names = list(set.constraints, set.n_constraints).map(\.rangeVariable).map {
+                ConstraintModes.Name(schema: text($0.schemaname), name: text($0.relname))
+            }
+            return Statement(
+                action: .setConstraints(names, isDeferred: set.deferred != 0), tag: "SET CONSTRAINTS", columns: [])
         // One state is read, whoever writes: ACCESS SHARE, as dumps ask for, is always there.
         case PG_QUERY__NODE__NODE_LOCK_STMT where value.lock_stmt.pointee.mode == 1: return nothing("LOCK TABLE")
         // The lane is the lock of all tables.
         case PG_QUERY__NODE__NODE_LOCK_STMT:
             self.isImpatient = value.lock_stmt.pointee.nowait != 0
             return Statement(action: .run(writes: true), sql: [], tag: "LOCK TABLE", columns: [])
-        default:
-            let words = source.split { $0 == " " || $0 == "\n" || $0 == "\t" || $0 == ";" }.prefix(2)
-            throw LanguageError.unsupported(words.joined(separator: " ").uppercased())
+        default: throw LanguageError.unsupported(Keywords.command(in: source))
         }
     }
 

@@ -25,9 +25,21 @@ package struct LanguageError: Error, CustomStringConvertible {
             hint: "No function matches the given name and argument types. You might need to add explicit type casts.")
     }
 
+    /// - Parameter operation: with the types of its operands.
+    static func noOperator(_ operation: String) -> LanguageError {
+        LanguageError(
+            "42883", "operator does not exist: \(operation)",
+            hint: "No operator matches the given name and argument types. You might need to add explicit type casts.")
+    }
+
+    package static func noSetting(_ name: String) -> LanguageError {
+        guard !PostgresNames.settings.contains(name) else { return self.unsupported("the setting \"\(name)\"") }
+        return LanguageError("42704", "unrecognized configuration parameter \"\(name)\"")
+    }
+
     static var tooComplex: LanguageError { LanguageError("54001", "statement is too complex") }
 
-    static func unsupported(_ what: String) -> LanguageError {
+    package static func unsupported(_ what: String) -> LanguageError {
         LanguageError("0A000", "\(what) is not supported", hint: "docs/sql.md lists what is. " + self.otherKindHint)
     }
 

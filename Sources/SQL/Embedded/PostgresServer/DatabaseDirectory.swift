@@ -12,6 +12,9 @@ package protocol DatabaseDirectory: Sendable {
     /// No node has taken a session that has waited since then, by `monotonicNow`.
     func noteFailedLogin(to name: String, since: UInt64)
 
+    /// Whether all nodes have `Feature.sourcedDefinitions`.
+    var hasSourcedDefinitions: Bool { get }
+
     /// Sorted.
     var names: [String] { get }
     /// - Returns: why there is none now, in one sentence; nil: it is there.
@@ -27,6 +30,8 @@ package enum SessionPlace {
 }
 
 extension DatabaseDirectory {
+    package var hasSourcedDefinitions: Bool { true }
+
     package func noteFailedLogin(to name: String, since: UInt64) {}
 
     package func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace? {

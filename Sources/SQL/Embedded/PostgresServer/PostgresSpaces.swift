@@ -85,6 +85,7 @@ package final class PostgresSpaces: SpaceServer {
         case .tick, .stateReplaced: running.databases.followCopies(leaving: running.server.endSessions)
         case .second:
             running.databases.countSilence()
+            running.databases.followVersion()
             self.takeRelayedSessions()
         default: break
         }
@@ -114,6 +115,9 @@ package final class PostgresSpaces: SpaceServer {
     }
     package func spacesChanged() {
         self.running?.databases.followCatalog()
+        if let (server, databases) = self.running {
+            databases.followConversions { server.endSessions(in: $0, isGone: true) }
+        }
         self.takeRelayedSessions()
     }
 

@@ -16,6 +16,9 @@ final class SpaceDatabases: DatabaseDirectory {
     private let node: NIOLoopBound<ServiceHost>
     private let views: DatabaseViews
     private let me: Lane.Writer
+    /// The databases that a conversion has replaced, and that have no session under their former name.
+    private let retired = Mutex<Set<GroupID>>([])
+    private let isUpgraded = Atomic(false)
     private let opened = Mutex<[GroupID: Database]>([:])
     /// How many copies this node has given up. A later `Database` counts its locks and commits anew, so it is another writer.
     private let moves = Atomic<UInt64>(0)
@@ -49,8 +52,33 @@ final class SpaceDatabases: DatabaseDirectory {
         for database in self.opened.withLock({ Array($0.values) }) { database.misses(node) }
     }
 
+    var hasSourcedDefinitions: Bool { self.isUpgraded.load(ordering: .relaxed) }
+
+    /// On the core loop.
+    func followVersion() {
+        if self.node.value.hasAgreed(on: .sourcedDefinitions) { self.isUpgraded.store(true, ordering: .relaxed) }
+    }
+
+    /// On the core loop. Closes the databases that a conversion has replaced since they were opened.
+    ///
+    /// - Parameter leaving: called for each.
+    func followConversions(leaving: (Database) -> Void) {
+        for (group, database) in self.opened.withLock({ $0 }) where self.node.value.isRetired(group) {
+            guard self.retired.withLock({ $0.insert(group).inserted }) else { continue }
+            self.giveUp(database, of: group)
+            leaving(database)
+        }
+    }
+
+    private func giveUp(_ database: Database, of group: GroupID) {
+        self.moves.add(1, ordering: .relaxed)
+        self.opened.withLock { $0[group] = nil }
+        database.finish(.moved)
+    }
+
     /// On the core loop.
     func followCatalog() {
+        self.followVersion()
         for (group, database) in self.opened.withLock({ $0 }) {
             database.expectLosses(self.spaces.value.mayLoseWrites(group))
             guard self.spaces.value.isDropped(group) else { continue }
@@ -82,7 +110,14 @@ final class SpaceDatabases: DatabaseDirectory {
             return (true, nil)
         }
         guard found?.isHere == true else { return .elsewhere(found?.holder) }
-        return .here(self.open(group)) { self.loop.execute { self.node.value.endSQLSession(in: group) } }
+        let end = { self.loop.execute { self.node.value.endSQLSession(in: group) } }
+        let database = self.open(group)
+        // A conversion may have renamed it meanwhile, and ended only the sessions that it had then.
+        guard self.onLoop({ self.spaces.value.group(of: name, .database) }) == group else {
+            end()
+            return nil
+        }
+        return .here(database, end: end)
     }
 
     func noteFailedLogin(to name: String, since: UInt64) {
@@ -116,22 +151,23 @@ final class SpaceDatabases: DatabaseDirectory {
         guard self.node.value.hasPlacedSpaces else { return }
         for (group, database) in self.opened.withLock({ $0 }) where self.node.value.sqlHost(of: group) != self.me.node {
             let isGone = !self.node.value.hasCopy(of: group)
-            if isGone {
-                self.moves.add(1, ordering: .relaxed)
-                self.opened.withLock { $0[group] = nil }
-                database.finish(.moved)
-            }
+            if isGone { self.giveUp(database, of: group) }
             leaving(database, isGone)
         }
     }
 
     private func open(_ group: GroupID) -> Database {
+        _ = self.onLoop {
+            guard self.node.value.isRetired(group), self.opened.withLock({ $0[group] == nil }) else { return }
+            self.retired.withLock { _ = $0.insert(group) }
+        }
         defer { _ = self.onLoop { self.followCatalog() } }
         return self.opened.withLock { opened in
             if let database = opened[group] { return database }
             let database = Database(
                 self.views,
-                log: GroupLog(loop: self.loop, gateway: self.gateway, spaces: self.spaces, group: group),
+                log: GroupLog(
+                    loop: self.loop, gateway: self.gateway, spaces: self.spaces, node: self.node, group: group),
                 me: Lane.Writer(
                     node: self.me.node, instance: self.me.instance ^ self.moves.load(ordering: .relaxed) << 40))
             opened[group] = database
@@ -185,7 +221,20 @@ private struct GroupLog: DatabaseLog {
     let loop: any EventLoop
     let gateway: NIOLoopBound<any SpaceGateway>
     let spaces: NIOLoopBound<any SpaceDirectory>
+    let node: NIOLoopBound<ServiceHost>
     let group: GroupID
+
+    /// This node may not have heard of the staged space yet, so only a current catalog can say no.
+    func isFrozen(byOneOf stagedNames: [String]) throws(DatabaseError) -> Bool {
+        let verdict = self.loop.makePromise(of: Bool?.self)
+        self.loop.execute {
+            func freezes() -> Bool { self.node.value.freezes(self.group, markedBy: stagedNames) }
+            guard !freezes() else { return verdict.succeed(true) }
+            self.spaces.value.catchUp { isCurrent in verdict.succeed(isCurrent ? freezes() : nil) }
+        }
+        guard let isFrozen = try? verdict.futureResult.wait() else { throw .unreachable }
+        return isFrozen
+    }
 
     func write(_ command: [UInt8], _ answer: @escaping @Sendable (SpaceAnswer) -> Void) {
         self.loop.execute { [sender = Sender.current] in

@@ -88,14 +88,10 @@ package struct PostgresImport {
     private func copy(skipping skips: [String]) throws -> (Outcome, problems: [String]) {
         let header = try self.ask(DumpHeader.query())
         let summary: Summary = try Self.decoded(header)
-        let options = [
-            "--format=custom", "--compress=0", "--no-tablespaces", "--no-publications", "--no-subscriptions",
-        ]
         let role = try self.ask(Self.roleQuery).isEmpty ? nil : Role.operators
         let extensions = try self.availableExtensions()
         var check = try ImportCheck(Self.decoded(self.ask(ImportCheck.query(extensions: extensions))), skipping: skips)
-        let output = try ProgramOutput(
-            ["pg_dump", "--dbname", self.source] + options + (role.map { ["--role", $0] } ?? []))
+        let output = try ProgramOutput(dumpOf: self.source, as: role)
         var start = header + [UInt8(ascii: "\n")]
         var unread: [UInt8]? = start
         var dump = try DumpReader { try (unread.take() ?? output.next())?[...] }
@@ -129,9 +125,13 @@ package struct PostgresImport {
     private func failedConstraints() throws -> [String] {
         let space = try self.contents.connect(60_000, forSQL: true)
         try space.run(Self.setup)
-        let here: [String] = try Self.decoded(Array(space.column(Self.unvalidatedQuery).joined().utf8))
+        let here = try Self.unvalidatedConstraints(at: space)
         let there: [String] = try Self.decoded(self.ask(Self.unvalidatedQuery))
         return Set(here).subtracting(there).sorted()
+    }
+
+    static func unvalidatedConstraints(at space: PostgresClient) throws -> [String] {
+        try Self.decoded(Array(space.column(Self.unvalidatedQuery).joined().utf8))
     }
 
     private func availableExtensions() throws -> [String] {
@@ -210,14 +210,17 @@ package struct PostgresImport {
     }
 }
 
-extension PostgresClient {
-    /// The rows of a query with one column. CSV escapes nothing but its quote.
-    fileprivate func column(_ query: String) throws -> [String] {
-        var values: [String] = []
-        try self.copyOut("COPY (\(query)) TO STDOUT (FORMAT csv, QUOTE '\u{1}')") { row in
-            values.append(String(decoding: row.dropLast().filter { $0 != 1 }, as: UTF8.self))
+extension PostgresContents {
+    /// Loads a database as it is. Returns the errors of the objects that have failed, or nil.
+    func loadDump(of source: String, after header: [UInt8]) throws -> String? {
+        let output = try ProgramOutput(dumpOf: source)
+        var unsent: [UInt8]? = header
+        do {
+            try self.send("RESTORE") { try unsent.take() ?? output.next() }
+        } catch let error as ClientError where [DumpHeader.refusalCode, DumpHeader.partialCode].contains(error.code) {
+            return error.description
         }
-        return values
+        return nil
     }
 }
 
@@ -238,6 +241,13 @@ private final class ProgramOutput {
             throw PostgresImport.Failure(description: "\(words[0]) cannot be started: \(error.reason).")
         }
         self.pipe = fdopen(ends.reading, "r")
+    }
+
+    convenience init(dumpOf source: String, as role: String? = nil) throws {
+        let options = [
+            "--format=custom", "--compress=0", "--no-tablespaces", "--no-publications", "--no-subscriptions",
+        ]
+        try self.init(["pg_dump", "--dbname", source] + options + (role.map { ["--role", $0] } ?? []))
     }
 
     deinit {

@@ -1,5 +1,6 @@
 import AdminAPI
 import ArgumentParser
+import Backup
 import ByteText
 import Catalog
 import Client
@@ -23,8 +24,8 @@ struct SpaceCommand: ParsableCommand {
               kintsugi space drop sessions --dir /tmp/k
             """,
         subcommands: [
-            Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Recover.self, Rebuild.self,
-            Upgrade.self, Retry.self, Skip.self, Drop.self,
+            Create.self, Alter.self, List.self, Show.self, Export.self, Import.self, Convert.self, Recover.self,
+            Rebuild.self, Upgrade.self, Retry.self, Skip.self, Drop.self,
         ])
 
     struct Create: ParsableCommand {
@@ -369,7 +370,9 @@ extension SpaceInfo {
     var marks: String {
         let lease = self.reads == ReadMode.lease.name ? "; reads by lease" : ""
         let protection = self.protected == true ? "; protected" : ""
-        return lease + protection + (self.replaces.map { "; unfinished restore of \($0)" } ?? "")
+        let retirement = self.retired == true ? "; read-only since its conversion" : ""
+        let work = self.replaces.map { SpaceConversion.isStaged(self.name, for: $0) } == true ? "conversion" : "restore"
+        return lease + protection + retirement + (self.replaces.map { "; unfinished \(work) of \($0)" } ?? "")
     }
 
     var place: String {

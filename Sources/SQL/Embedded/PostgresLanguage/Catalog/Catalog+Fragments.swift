@@ -49,6 +49,16 @@ extension Catalog {
         """,
     ]
 
+    /// Whether a stored default is more than a constant, a sequence or one of `defaults`. `isComputedDefault` is the same
+    /// in SQL.
+    static func isComputed(default sql: String) -> Bool {
+        sql.containsExactly("(") && !sql.startsExactly(with: "'") && !sql.startsExactly(with: "nextval(")
+            && !self.defaults.values.contains(sql)
+    }
+
+    private static let isComputedDefault =
+        "instr(c.dflt_value, '(') AND c.dflt_value NOT GLOB '''*' AND c.dflt_value NOT GLOB 'nextval(*'"
+
     /// Of a default that is a quoted constant.
     private static let defaultContent = "replace(substr(c.dflt_value, 2, length(c.dflt_value) - 2), '''''', '''')"
     static let defaultText =
@@ -57,7 +67,8 @@ extension Catalog {
             + """
             WHEN '1' THEN CASE WHEN c.type LIKE 'bool%' THEN 'true' ELSE '1' END \
             WHEN '0' THEN CASE WHEN c.type LIKE 'bool%' THEN 'false' ELSE '0' END \
-            ELSE CASE WHEN c.type = 'bytea' AND c.dflt_value LIKE 'X_%' \
+            ELSE CASE WHEN \(isComputedDefault) THEN pg_default_source(t.name, c.name, c.dflt_value) \
+            WHEN c.type = 'bytea' AND c.dflt_value LIKE 'X_%' \
             THEN '''\\x' || trim(substr(c.dflt_value, 2), '''') || '''::bytea' \
             WHEN c.dflt_value LIKE 'nextval(%' THEN pg_drawn(c.dflt_value) WHEN c.type LIKE 'numeric%' THEN trim(c.dflt_value, '''') \
             WHEN \(isSerial) THEN 'nextval(' || quote(pg_shown_name(t.name || '_' || c.name || '_seq')) || '::regclass)' \
@@ -117,9 +128,14 @@ extension Catalog {
         UNION ALL SELECT * FROM temp.sqlite_master LIMIT -1)
         """
 
+    /// `main.sqlite_schema`, for rows about another table than the one that `CatalogFocus` has narrowed a relation to.
+    static let wholeSchema = "main.\"sqlite_schema\""
+    private static let indexesOfTarget = indexes.replacingExactly(
+        "main.sqlite_schema", with: "(SELECT * FROM \(wholeSchema) WHERE tbl_name = target LIMIT -1)")
+
     /// The name of the index that a foreign key relies on.
     static let referredIndex = """
-        (SELECT i.name FROM (\(indexes) LIMIT -1) i WHERE i.tab = target AND i.isunique \
+        (SELECT i.name FROM (\(indexesOfTarget) LIMIT -1) i WHERE i.tab = target AND i.isunique \
         AND i.keys = replace(targetkeys, ',', ' ') ORDER BY i.origin = 'pk' DESC LIMIT 1)
         """
 
@@ -139,7 +155,8 @@ extension Catalog {
         (SELECT group_concat(max(cid + 1, 0), ' ') FROM pragma_index_info(l.name)) AS keys, \
         (SELECT group_concat(quote_ident(name), ', ') FROM pragma_index_info(l.name)) AS names, \
         (SELECT group_concat("desc" * 3, ' ') FROM pragma_index_xinfo(l.name) WHERE key) AS options, \
-        CASE WHEN l.partial OR EXISTS (SELECT 1 FROM pragma_index_info(l.name) WHERE cid < 0) THEN i.sql END AS sql, \
+        CASE WHEN l.partial OR EXISTS (SELECT 1 FROM pragma_index_info(l.name) WHERE cid < 0) \
+        THEN pg_index_source(t.name, i.sql) END AS sql, \
         CASE WHEN l."unique" OR i.sql NOT LIKE '%" /* % */ ON %' THEN '' WHEN i.sql LIKE '%/* DEFERRED */%' \
         THEN ' DEFERRABLE INITIALLY DEFERRED' ELSE ' DEFERRABLE' END AS ending \
         FROM main.sqlite_schema i CROSS JOIN main.sqlite_schema t ON t.name = i.tbl_name \

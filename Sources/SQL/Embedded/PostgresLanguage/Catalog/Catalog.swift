@@ -111,7 +111,7 @@ enum Catalog {
             oid oid pg_name_oid(t.name || '.' || c.name)
             adrelid oid pg_name_oid(t.name)
             adnum int2 c.cid + 1
-            adbin text iif(c.hidden > 1, pg_generation(t.sql, c.name), \(defaultText))
+            adbin text iif(c.hidden > 1, pg_generation(t.name, c.name, t.sql), \(defaultText))
             """, "FROM \(columns) AND (\(hasDefault) OR c.hidden > 1)"),
         "pg_index": Relation(
             """
@@ -283,7 +283,7 @@ enum Catalog {
             FROM (SELECT 1259 AS class, pg_name_oid(s.name) AS object, pg_name_oid(s.n ->> 6) AS target, \
             c.cid + 1 AS place, s.n ->> 8 AS kind FROM (\(sequences)) s, pragma_table_xinfo(s.n ->> 6) c WHERE c.name = s.n ->> 7 \
             UNION ALL SELECT 2604, pg_name_oid(d.owner), pg_name_oid(s.name), 0, 'n' FROM (SELECT t.name || '.' || c.name AS owner, c.dflt_value AS value \
-            FROM \(columns) AND c.dflt_value LIKE 'nextval(%' LIMIT -1) d, (\(sequenceNames) LIMIT -1) s WHERE instr(d.value, s.name) \
+            FROM \(columns) AND c.dflt_value LIKE '%nextval(%' LIMIT -1) d, (\(sequenceNames) LIMIT -1) s WHERE instr(d.value, s.name) \
             UNION ALL SELECT 2604, pg_name_oid(t.name || '.' || c.name), pg_name_oid(t.name || '_' || c.name || '_seq'), 0, 'n' \
             FROM \(columns) AND \(isSerial) \
             UNION ALL SELECT 2618, pg_name_oid('rule ' || name), pg_name_oid(name), 0, 'i' \

@@ -12,6 +12,8 @@ package struct Schema: Sendable {
         package var keyPlace: Int
         /// It is computed from others.
         package var isGenerated = false
+        /// See `PostgresType.isLoose`.
+        package var isLoose = false
 
         package init(
             name: String, type: PostgresType, defaultValue: String? = nil, isNotNull: Bool = false, keyPlace: Int = 0
@@ -96,6 +98,7 @@ package struct Schema: Sendable {
         }
 
         package var isView: Bool { self.definition.hasPrefix("CREATE VIEW") }
+        var isVirtual: Bool { self.definition.hasPrefix("CREATE VIRTUAL TABLE") }
         var hasRowID: Bool { !SQLPiece.code(of: self.definition.uppercased(), contains: "WITHOUT ROWID") }
         var isMaterialized: Bool { self.markers.contains(MaterializedView.mark) }
         var isSequence: Bool { self.markers.contains { $0.startsExactly(with: NumberSequence.mark) } }
@@ -205,6 +208,8 @@ package struct Schema: Sendable {
         return types.indices.contains(column) && !types[column].isEmpty ? types[column] : nil
     }
 
+    /// All nodes have `Feature.sourcedDefinitions`. Until then, definitions are written as release 0.9.0 wrote them.
+    private(set) var isCurrent = true
     /// Where names without a schema are looked for.
     package var path = ["public"]
     /// Beside "public".
@@ -238,8 +243,8 @@ package struct Schema: Sendable {
                 !table.isView && table.columns.contains { $0.type == .int4 || $0.type == PostgresType(.int2) }
                 && !marks.contains { table.definition.containsExactly($0) }
         }
-        self.schemas = Set(
-            self.tables.keys.filter { $0.hasSuffix(".") && $0 != Catalog.comments }.map { String($0.dropLast()) })
+        let marks = self.tables.filter { $0.key.hasSuffix(".") && $0.key != Catalog.comments && !$0.value.isView }
+        self.schemas = Set(marks.keys.map { String($0.dropLast()) })
         self.deferrable = self.tables.sorted { $0.key < $1.key }.flatMap { table, content in
             content.indexes.filter { $0.value.constraint != nil && !$0.value.isUnique }.map { name, index in
                 Deferrable(table: table, name: name, columns: index.columns, isDeferred: index.isDeferred)
@@ -249,6 +254,16 @@ package struct Schema: Sendable {
             for (place, column) in table.columns.enumerated() {
                 guard let type = column.type.enumeration else { continue }
                 self.tables[name]!.columns[place].type = self.enumeration(type.name) ?? .text
+            }
+        }
+    }
+
+    /// Makes it the schema that release 0.9.0 sees, to which an address is a plain text.
+    package mutating func downgrade() {
+        self.isCurrent = false
+        for (name, table) in self.tables {
+            for place in table.columns.indices where table.columns[place].type.storedAsText != nil {
+                self.tables[name]!.columns[place].type.storedAsText = nil
             }
         }
     }

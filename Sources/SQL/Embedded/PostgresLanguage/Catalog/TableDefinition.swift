@@ -224,6 +224,8 @@ extension TableDefinition {
         /// Empty: the target's primary key.
         package var targetColumns: [String] = []
         package var definition: String
+        /// Of a check.
+        package var condition: StoredExpression?
         /// Of a foreign key: what follows the target's columns.
         package var rest = ""
     }
@@ -244,6 +246,9 @@ extension TableDefinition {
                 item = Listed(
                     name: ([table] + (only.map { [$0] } ?? []) + ["check"]).joined(separator: "_"), kind: .check,
                     columns: used.isEmpty ? column.map { [$0] } ?? [] : used, definition: unquoted(text))
+                item.condition = constraint.tokens.dropFirst().first.map {
+                    StoredExpression(Self.inner($0), as: .condition, of: table)
+                }
             case .foreignKey:
                 let tokens = constraint.tokens
                 guard let place = tokens.firstIndex(where: { $0.uppercased() == "REFERENCES" }),
@@ -279,7 +284,7 @@ extension TableDefinition {
     /// Changes checks and foreign keys; nil takes one out.
     /// - Returns: those that were found.
     @discardableResult
-    private mutating func change(
+    mutating func change(
         of table: String, where isIt: (Listed) -> Bool, _ body: (Constraint) -> Constraint?
     ) -> [Listed] {
         let listed = self.listed(of: table)

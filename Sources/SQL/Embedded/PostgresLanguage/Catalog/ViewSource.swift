@@ -28,56 +28,55 @@ enum ViewSource {
     }
 }
 
-extension TableDefinition {
-    /// The expression of a generated column, which keeps its source as a view does. Without that, its translation.
-    package func generation(of column: String) -> String? {
-        let clauses = self.columns.first { $0.name == column }?.constraints ?? []
-        let tokens = clauses.filter { $0.kind == .other }.flatMap(\.tokens)
-        guard let stored = tokens.first(where: { $0.startsExactly(with: "(") }).map(Self.inner) else { return nil }
-        let asView = stored.replacingExactly("*/", with: "*/ AS ", maxReplacements: 1)
-        if let source = ViewSource.taken(from: asView).source { return "(\(source))" }
-        let pieces = SQLPiece.all(in: QualifiedName.spread(stored)).filter { $0.kind != .comment }
-        return unquoted(pieces.map(\.text).joined())
-    }
-}
-
 extension Translator {
     func source(ofExpression node: Node) -> String? {
         self.source(of: node)?.splitExactly(at: "WHERE ", maxSplits: 1).last
     }
 
-    /// The text of a query, with the schema of each table. Nil where PostgreSQL's own way back to text fails.
+    /// The text of a query, with the schema of each table and of each type that is not built in. A dump is loaded without
+    /// a search path. Nil where PostgreSQL's own way back to text fails.
     func source(of query: Node) -> String? {
-        final class Names {
-            let translator: Translator
-            var common: Set<String> = []
-            init(_ translator: Translator) { self.translator = translator }
+        let common = query.messages(PgQuery__CommonTableExpr.self, pg_common_table_descriptor())
+        let commonNames = Set(common.map { text($0.pointee.ctename) })
+        for relation in query.messages(PgQuery__RangeVar.self, pg_relation_descriptor()) {
+            let name = self.name(relation.pointee)
+            guard text(relation.pointee.schemaname).isEmpty, !commonNames.contains(text(relation.pointee.relname)),
+                self.schema.tables[name] != nil
+            else { continue }
+            relation.pointee.schemaname = strdup(QualifiedName.parts(name).schema)
         }
-        let names = Names(self)
-        let context = Unmanaged.passUnretained(names).toOpaque()
-        pg_visit_common_tables(
-            query,
-            { message, context in
-                message!.withMemoryRebound(to: PgQuery__CommonTableExpr.self, capacity: 1) { table in
-                    let names = Unmanaged<Names>.fromOpaque(context!).takeUnretainedValue()
-                    _ = names.common.insert(text(table.pointee.ctename))
-                }
-            }, context)
-        pg_visit_relations(
-            query,
-            { message, context in
-                message!.withMemoryRebound(to: PgQuery__RangeVar.self, capacity: 1) { relation in
-                    let names = Unmanaged<Names>.fromOpaque(context!).takeUnretainedValue()
-                    let name = names.translator.name(relation.pointee)
-                    guard text(relation.pointee.schemaname).isEmpty,
-                        !names.common.contains(text(relation.pointee.relname)),
-                        names.translator.schema.tables[name] != nil
-                    else { return }
-                    relation.pointee.schemaname = strdup(QualifiedName.parts(name).schema)
-                }
-            }, context)
+        let qualified = self.qualifyTypes(in: query)
+        defer { for type in qualified { type.restore() } }
         let result = pg_deparse(query)
         defer { pg_query_free_deparse_result(result) }
-        return result.error == nil ? text(result.query) : nil
+        guard result.error == nil else { return nil }
+        return SQLPiece.all(in: text(result.query)).map { piece in
+            qualified.first { quoted($0.placeholder) == piece.text }?.name ?? piece.text
+        }.joined()
+    }
+
+    /// A type's name in the tree, which a placeholder has replaced.
+    private struct QualifiedType {
+        var placeholder: String
+        var name: String
+        var restore: () -> Void
+    }
+
+    private func qualifyTypes(in query: Node) -> [QualifiedType] {
+        let types = query.messages(PgQuery__TypeName.self, pg_type_name_descriptor())
+        return types.enumerated().compactMap { position, type in
+            guard type.pointee.n_names == 1, let node = type.pointee.names[0], let plain = node.string else {
+                return nil
+            }
+            let name = plain == TextualType.citext.name ? plain : self.name([plain])
+            guard plain == TextualType.citext.name || self.schema.enumeration(name) != nil else { return nil }
+            let field = node.pointee.string!
+            let (given, placeholder) = (field.pointee.sval, "$type \(position)")
+            field.pointee.sval = strdup(placeholder)
+            return QualifiedType(placeholder: placeholder, name: QualifiedName.shown(name, path: [])) {
+                free(field.pointee.sval)
+                field.pointee.sval = given
+            }
+        }
     }
 }

@@ -139,7 +139,7 @@ struct KnownFields {
         "FetchStmt": .init(read: "direction how_many portalname ismove"),
         "ClosePortalStmt": .init(read: "portalname"),
         // A constraint is checked when its definition says, so it always holds by the commit.
-        "ConstraintsSetStmt": .init(read: "", accepted: "constraints deferred"),
+        "ConstraintsSetStmt": .init(read: "constraints deferred", accepted: ""),
         "LockStmt": .init(read: "mode nowait", accepted: "relations"),
     ]
 

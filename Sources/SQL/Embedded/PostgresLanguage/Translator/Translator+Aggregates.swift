@@ -64,6 +64,10 @@ extension Translator {
         case "min" where type == PostgresType(.timetz), "max" where type == PostgresType(.timetz):
             let key = "printf('%020d', \(Self.sorting(value)) + 20000000000000000)"
             return Expression("substr(\(try apply(name, "\(key) || \(value.sql)")), 21)", type)
+        case "min" where type.isAddress, "max" where type.isAddress:
+            let width = NetworkAddress.maxKeyBytes
+            let key = "printf('%!-\(width).\(width)s', \(Self.sorting(value)))"
+            return Expression("substr(\(try apply(name, "\(key) || \(value.sql)")), \(width + 1))", type)
         case "min" where type.enumeration != nil, "max" where type.enumeration != nil:
             return Expression(type.enumeration!.call("pg_label_at", try apply(name, Self.sorting(value))), type)
         case "min" where type.order != nil, "max" where type.order != nil:
@@ -105,7 +109,7 @@ extension Translator {
         self.consume(.aggregation, of: call)
         var sql = ""
         if let filter = call.agg_filter {
-            sql += " FILTER (WHERE \(try self.expression(filter, expecting: .bool).sql))"
+            sql += " FILTER (WHERE \(try self.truth(filter).sql))"
         }
         if let window = call.over { sql += " OVER \(try self.window(window.pointee, isRecomputed: isRecomputed))" }
         return sql

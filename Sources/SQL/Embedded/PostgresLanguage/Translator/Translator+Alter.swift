@@ -435,7 +435,7 @@ extension Translator {
             }
             guard constraint.skip_validation == 0 else { return }
             if constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_CHECK {
-                let condition = try self.expression(constraint.raw_expr, expecting: .bool).sql
+                let condition = try self.truth(constraint.raw_expr).sql
                 alteration.refuse(
                     "23514", "check constraint \"\(name)\" of relation \"\(alteration.table)\" is violated by some row",
                     where: "NOT (\(condition))")

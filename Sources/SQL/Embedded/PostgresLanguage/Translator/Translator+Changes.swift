@@ -267,6 +267,7 @@ extension Translator {
         let target = quoted(self.scopes.last!.first?.name ?? name)
         var sql = " ON CONFLICT"
         if let infer = clause.infer?.pointee {
+            self.gate.leavesNames = true
             /// A hidden index finds every conflict that the visible one does, and more.
             func keys(_ elements: [String]) -> String {
                 let hidden = table?.equalityIndexes(of: name).first {
@@ -294,7 +295,11 @@ extension Translator {
                 sql += keys(elements)
             }
             if let condition = infer.where_clause {
-                sql += " WHERE \(try self.expression(condition, expecting: .bool).sql)"
+                // SQLite finds a partial index by the text of its condition, and the index may await its renewal.
+                let text = try self.truth(condition).sql
+                let isLegacy =
+                    table?.indexes.values.contains { JSONContainment.corrected($0.definition) != nil } ?? false
+                sql += " WHERE " + (isLegacy ? JSONContainment.uncorrected(text) : text)
             }
         }
         guard clause.action == PG_QUERY__ON_CONFLICT_ACTION__ONCONFLICT_UPDATE else { return sql + " DO NOTHING" }
@@ -305,7 +310,7 @@ extension Translator {
         sql += " DO UPDATE SET " + (try self.assignments(list(clause.target_list, clause.n_target_list), table))
         var conditions = isChangedOnce ? ["pg_unchanged(\(target)._rowid_)"] : []
         if let condition = clause.where_clause {
-            conditions.append(try self.expression(condition, expecting: .bool).sql)
+            conditions.append(try self.truth(condition).sql)
         }
         return sql + (conditions.isEmpty ? "" : " WHERE " + conditions.joined(separator: " AND "))
     }
@@ -381,7 +386,7 @@ extension Translator {
 
     /// Which rows of the target an UPDATE or a DELETE changes; nil: all.
     private func condition(_ node: Node?) throws -> String? {
-        let own = try node.map { try self.expression($0, expecting: .bool).sql }
+        let own = try node.map { try self.truth($0).sql }
         let parts = [self.isUntouched(self.scopes.last![0]), own].compactMap { $0 }
         return parts.isEmpty ? nil : parts.joined(separator: " AND ")
     }

@@ -7,9 +7,11 @@ extension PostgresType {
         switch self.kind {
         case .interval, .jsonb: true
         case .numeric, .float4, .float8: self.isArray
-        default: false
+        default: self.isAddress
         }
     }
+
+    var isAddress: Bool { !self.isArray && self.storedAsText != nil && self.storedAsText != .xml }
 
     /// Whether values sort by a computed key, and not as they are stored.
     var sortsByKey: Bool { self.hasSeveralForms || self.isArray || self.enumeration != nil || self.kind == .timetz }
@@ -48,6 +50,7 @@ extension Translator {
         let sql = value.sql
         guard let type = value.type else { return sql }
         if let enumeration = type.enumeration { return enumeration.call("pg_label_place", sql) }
+        if type.isAddress { return "pg_address_key(\(sql), \(type.storedAsText == .macaddr ? 1 : 0))" }
         if type.isArray {
             // Nodes of version 6 have `pg_array_key`, but take these elements for text.
             let isKeyed = [.interval, .jsonb, .timetz].contains(type.kind)
@@ -60,6 +63,17 @@ extension Translator {
         default: type.order.map { "\(sql) COLLATE \($0)" } ?? sql
         }
     }
+
+    /// SQLite gives an expression any collation that is written within it, even in the condition of a CASE.
+    func withOwnCollation(_ value: Expression) -> Expression {
+        let isText = value.type.map { !$0.isNumber && $0 != .bool && $0.kind != .record && $0.order == nil } ?? true
+        guard isText, !self.writesLegacyForms, !value.sql.hasSuffix(Self.binaryCollation),
+            SQLPiece.code(of: value.sql, contains: " COLLATE ")
+        else { return value }
+        return Expression(value.sql + Self.binaryCollation, value.type)
+    }
+
+    static let binaryCollation = " COLLATE BINARY"
 
     /// The same for the argument of a function, which does not see collations.
     static func sortingArgument(_ value: Expression) -> String {
@@ -108,7 +122,8 @@ extension Translator {
     }
 
     /// - Parameter rows: the SQL of a query that has `columns`.
-    func comparison(of node: Node, with rows: String, _ columns: [OutputColumn]?, isSorting: Bool) throws
+    func comparison(_ name: String, of node: Node, with rows: String, _ columns: [OutputColumn]?, isSorting: Bool)
+        throws
         -> QueryComparison
     {
         let isRow = node.kind == PG_QUERY__NODE__NODE_ROW_EXPR
@@ -120,7 +135,10 @@ extension Translator {
         let sides = try fields.indices.map { index -> [String] in
             let type = columns?[index].type
             let field = try self.expression(fields[index], expecting: type)
-            return self.comparable([field, Expression(names[index], type)], isSorting: isSorting)
+            var column = Expression(names[index], type)
+            column.origin = .derived
+            if columns?[index].isLoose ?? false { self.gate.hasLooseValues = true }
+            return try self.compared(name, [field, column], isSorting: isSorting)
         }
         let (subject, values) = (sides.map { $0[0] }.joined(separator: ", "), sides.map { $0[1] })
         let with = self.withRows(rows, names)
@@ -133,7 +151,7 @@ extension Translator {
     func quantified(_ name: String, _ node: Node, _ query: Query, isAny: Bool) throws -> Expression {
         guard Self.comparisons.contains(name) else { throw LanguageError.unsupported("\(name) with a subquery") }
         let isMembership = name == (isAny ? "=" : "<>")
-        let sides = try self.comparison(of: node, with: query.sql, query.columns, isSorting: !isMembership)
+        let sides = try self.comparison(name, of: node, with: query.sql, query.columns, isSorting: !isMembership)
         if isMembership { return Expression("(\(sides.subject) \(isAny ? "IN" : "NOT IN") (\(sides.query)))", .bool) }
         // One true comparison decides ANY, and one false comparison ALL. Otherwise a NULL leaves the result unknown.
         let test = "\(sides.subject) \(name) (\(sides.values.joined(separator: ", ")))"

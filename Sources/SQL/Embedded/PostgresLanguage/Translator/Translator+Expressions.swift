@@ -4,19 +4,23 @@ import SQLText
 extension Translator {
     /// - Parameter expected: the type that the place asks for, where the expression itself tells none.
     func expression(_ node: Node, expecting expected: PostgresType? = nil) throws -> Expression {
+        let expected = expected ?? self.gate.choices[node]
         let isOutermost = self.operands == nil
         if isOutermost { self.operands = [:] }
         defer { if isOutermost { self.operands = nil } }
         if let known = self.operands?[node]?.first(where: { $0.expected == expected }) { return known.result }
         let before = self.grouping.columns.count
-        var result = try self.nested { try self.translate(node, expected) }
+        let wasUnknown = self.isUnknown(node)
+        var result = try self.nested { try self.admitted(node) { try self.translate(node, expected) } }
         try self.spend(bytes: result.sql.utf8.count)
-        if self.grouping.keys.contains(result.sql) { self.grouping.columns.removeSubrange(before...) }
-        if self.ungrouped?.contains(result.sql) ?? false { result = Expression("NULL", result.type) }
+        if !isOutermost || !self.selecting.isEmpty { self.note(result, of: node, wasUnknown: wasUnknown) }
         // A leaf costs nothing, and the type of a parameter may become known later.
         let isLeaf =
             node.isParameter || node.kind == PG_QUERY__NODE__NODE_A_CONST
             || node.kind == PG_QUERY__NODE__NODE_COLUMN_REF
+        if !isLeaf { result = self.withOwnCollation(result) }
+        if self.grouping.keys.contains(result.sql) { self.grouping.columns.removeSubrange(before...) }
+        if self.ungrouped?.contains(result.sql) ?? false { result = Expression("NULL", result.type) }
         if !isOutermost, !isLeaf { self.operands?[node, default: []].append((expected, result)) }
         return result
     }
@@ -62,7 +66,7 @@ extension Translator {
         case PG_QUERY__NODE__NODE_BOOL_EXPR:
             let expression = value.bool_expr.pointee
             let parts = try list(expression.args, expression.n_args).map {
-                try self.expression($0, expecting: .bool).sql
+                try self.truth($0).sql
             }
             switch expression.boolop {
             case PG_QUERY__BOOL_EXPR_TYPE__NOT_EXPR: return Expression("(NOT \(parts[0]))", .bool)
@@ -88,7 +92,7 @@ extension Translator {
                 case PG_QUERY__BOOL_TEST_TYPE__IS_UNKNOWN: "ISNULL"
                 default: "NOTNULL"
                 }
-            return Expression("(\(try self.expression(test.arg, expecting: .bool).sql) \(words))", .bool)
+            return Expression("(\(try self.truth(test.arg).sql) \(words))", .bool)
         case PG_QUERY__NODE__NODE_SUB_LINK: return try self.subquery(value.sub_link.pointee)
         case PG_QUERY__NODE__NODE_CASE_EXPR: return try self.choice(value.case_expr.pointee, expected)
         case PG_QUERY__NODE__NODE_COALESCE_EXPR:
@@ -154,9 +158,13 @@ extension Translator {
             }
             guard access.n_indirection == 1 else { throw LanguageError.unsupported("an array of arrays") }
             let place = try self.expression(index.indices.uidx, expecting: .int4)
+            if place.type?.isNumber == false, !self.gate.hasLooseValues {
+                throw LanguageError("42804", "array subscript must have type integer")
+            }
             if array.type == PostgresType(.name) {
                 return Expression("substr(\(array.sql), \(place.sql) + 1, 1)", PostgresType(.char))
             }
+            try self.admitArray(array, else: "42804")
             let type = Self.element(of: array.type)
             let element = "pg_element(\(array.sql), \(place.sql)\(array.type?.isVector ?? false ? " + 1" : ""))"
             return Expression(type.isText ? element : "pg_cast(\(element), '\(type.castName)')", type)
@@ -243,6 +251,7 @@ extension Translator {
             results[index] = result
             let isCast = node.kind == PG_QUERY__NODE__NODE_TYPE_CAST
             if let found = result.type, result.sql != "NULL" || isCast && found.isNumber {
+                try self.admitMixing(type, found)
                 // The wider of two kinds of number.
                 if let present = type, present.isNumber, found.isNumber {
                     type = Self.wider(present, found)
@@ -294,7 +303,7 @@ extension Translator {
         return try self.column(name, of: fields.dropLast().last)
     }
 
-    private func column(_ name: String, of table: String?) throws -> Expression {
+    func column(_ name: String, of table: String?) throws -> Expression {
         for (depth, scope) in self.scopes.enumerated().reversed() {
             // In the condition of a join, its own relations come before those earlier in FROM.
             let start = min(scope.count, self.joinStarts[depth] ?? 0)
@@ -303,6 +312,8 @@ extension Translator {
                 guard table == nil || relation.name == table else { continue }
                 guard let place = relation.columns?.firstIndex(where: { $0.name == name }) else { continue }
                 let type = relation.columns![place].type
+                if relation.columns![place].isLoose { self.gate.hasLooseValues = true }
+                if table == nil, scope.count > 1 { self.noteAmbiguity(of: name, among: scope[start...]) }
                 if self.grouping.isOpen, depth == self.scopes.count - 1 {
                     self.grouping.columns.append((relation, name))
                 }
@@ -310,7 +321,11 @@ extension Translator {
                 // The translation adds relations whose columns would capture a bare name: `json_each` has an `id`. Only
                 // definitions of tables and indexes need bare names, and they have no subqueries.
                 let isCalled = table != nil || !self.definesSchema || self.selecting.contains(depth)
-                return Expression(isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
+                var value = Expression(
+                    isCalled && !relation.name.isEmpty ? relation.sql(of: place) : quoted(name), type)
+                value.isLoose = relation.columns![place].isLoose
+                value.origin = self.schema.tables[relation.table]?.isView == false ? .stored : .derived
+                return value
             }
         }
         if table == nil, let relation = self.scopes.reversed().joined().first(where: { $0.name == name }),
@@ -325,8 +340,7 @@ extension Translator {
             let oid = relation?.catalogName.map { "\(Catalog.oids[$0] ?? 0)" }
             return Expression(oid ?? "pg_name_oid(\(literal(relation?.name ?? "")))", PostgresType(.oid))
         }
-        // Of a relation that is not known, or nothing: SQLite finds out.
-        return Expression((table.map { quoted($0) + "." } ?? "") + quoted(name), nil)
+        return try self.unresolved(name, of: table)
     }
 
     /// `ctid`: SQLite's number of a stored row.
@@ -347,7 +361,7 @@ extension Translator {
         let values = try self.alike(results, expected)
         var (start, conditions) = ("", [String]())
         if let subject = expression.arg {
-            let pairs = try branches.map { try self.sides(subject, $0.expr) }
+            let pairs = try branches.map { try self.sides("=", subject, $0.expr) }
             if let first = pairs.first?[0], pairs.allSatisfy({ $0[0].isExactly(first) }) {
                 start = " " + first
                 conditions = pairs.map { $0[1] }
@@ -356,7 +370,7 @@ extension Translator {
                 conditions = pairs.map { $0.joined(separator: " = ") }
             }
         } else {
-            conditions = try branches.map { try self.expression($0.expr, expecting: .bool).sql }
+            conditions = try branches.map { try self.truth($0.expr).sql }
         }
         let parts = zip(conditions, values.sql).map { " WHEN \($0) THEN \($1)" }.joined()
         var end = ""
@@ -447,7 +461,7 @@ extension Translator {
         let modifiers = list(name.typmods, name.n_typmods).compactMap(\.constantInteger)
         let last = words.last ?? ""
         guard
-            let type = PostgresType(
+            var type = PostgresType(
                 name: last, length: last == "interval" ? nil : modifiers.first, scale: modifiers.dropFirst().first,
                 isArray: name.n_array_bounds > 0)
         else {
@@ -459,8 +473,12 @@ extension Translator {
                 return type
             }
             if last == "tsvector" || last == "tsquery" { throw LanguageError.unsupported("full-text search") }
+            if PostgresNames.types.contains(last) || self.schema.tables[self.name(words)] != nil {
+                throw LanguageError.unsupported("the type \"\(last)\"")
+            }
             throw LanguageError("42704", "type \"\(last)\" does not exist")
         }
+        if !self.schema.isCurrent { type.storedAsText = nil }
         guard type.kind != .interval else { return try Self.interval(name, type) }
         if let length = type.length, type.kind == .numeric || type.isText {
             let limit = type.kind == .numeric ? 1000 : PostgresType.maxLength

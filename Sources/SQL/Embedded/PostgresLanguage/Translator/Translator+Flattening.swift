@@ -76,6 +76,7 @@ extension Translator {
         guard !hasSubject, inner?.sql.isExactly(sql) ?? false, sql.startsExactly(with: "(CASE WHEN ") else {
             return " ELSE \(sql)"
         }
-        return String(decoding: sql.utf8.dropFirst("(CASE".utf8.count).dropLast(" END)".utf8.count), as: UTF8.self)
+        let end = " END)" + (sql.hasSuffix(self.binaryCollation) ? self.binaryCollation : "")
+        return String(decoding: sql.utf8.dropFirst("(CASE".utf8.count).dropLast(end.utf8.count), as: UTF8.self)
     }
 }

@@ -52,6 +52,7 @@ extension Translator {
                     return try self.records(name, list(call.args, call.n_args), columns, alias: alias)
                 }
                 if let elements = try self.elements(name, list(call.args, call.n_args)) {
+                    try self.admit(call: node)
                     var fields = elements.columns(alias)
                     let isScalar = fields.count == 1
                     if isScalar, fields[0].name != "value" { fields[0].name = alias }
@@ -68,6 +69,7 @@ extension Translator {
                 }
                 guard part.ordinality == 0 else { throw LanguageError.unsupported("\(name) WITH ORDINALITY") }
                 let relation = try self.tableFunction(name, list(call.args, call.n_args))
+                try self.admit(call: node)
                 let column = names.first ?? alias
                 self.scopes[self.scopes.count - 1].append(
                     Relation(name: alias, columns: [OutputColumn(name: column, type: relation.type)]))
@@ -159,7 +161,7 @@ extension Translator {
         if let condition = join.quals {
             self.joinStarts[self.scopes.count - 1] = before
             defer { self.joinStarts[self.scopes.count - 1] = nil }
-            return "\(start)\(other) ON \(try self.expression(condition, expecting: .bool).sql)"
+            return "\(start)\(other) ON \(try self.truth(condition).sql)"
         }
         let names = strings(join.using_clause, join.n_using_clause)
         guard join.is_natural != 0 || !names.isEmpty else { return start + other }
@@ -185,8 +187,10 @@ extension Translator {
                 throw LanguageError(
                     "42703", "column \"\(name)\" specified in USING clause does not exist in \(side) table")
             }
-            let sides = [Expression(one.sql, one.column.type), Expression(two.sql, two.column.type)]
-            conditions.append(self.comparable(sides).joined(separator: " = "))
+            var sides = [Expression(one.sql, one.column.type), Expression(two.sql, two.column.type)]
+            for index in sides.indices { sides[index].origin = .stored }
+            if one.column.isLoose || two.column.isLoose { self.gate.hasLooseValues = true }
+            conditions.append(try self.compared("=", sides).joined(separator: " = "))
             // The column has the common type. Other numbers keep their own where they come from one side, and with it their index.
             var column = one.column
             let common = Self.common(one.column.type, two.column.type)
@@ -246,21 +250,35 @@ extension Translator {
             let hasComments = full == "pg_description" && self.schema.tables[Catalog.comments] != nil
             let described = hasComments ? Catalog.descriptions : nil
             if self.schema.tables[full] == nil, let view = described ?? Catalog.relations[full] {
+                self.gate.hasLooseValues = true
                 let columns = view.columns.filter { !$0.name.hasSuffix("_") }
                 // The limit keeps it a relation of its own. Taken apart among others of a join, SQLite may read a PRAGMA's rows before
                 // it knows of which table they are to be, and finds none.
-                let sql = self.add("(\(self.withTemporary(view.sql)) LIMIT -1)", columns, as: table.alias, else: name)
+                let focus = self.focus[alias ?? name]
+                let rows = focus.map { CatalogFocus.narrowed(view.sql, to: $0) } ?? view.sql
+                let sql = self.add("(\(self.withTemporary(rows)) LIMIT -1)", columns, as: table.alias, else: name)
                 let last = self.scopes[self.scopes.count - 1].count - 1
                 self.scopes[self.scopes.count - 1][last].catalogName = name
+                self.scopes[self.scopes.count - 1][last].focus = focus
                 return sql
+            }
+            if self.schema.tables[full] == nil, full == Obstacles.relation {
+                return self.add("(\(Obstacles(in: self.schema).sql))", Obstacles.columns, as: table.alias, else: name)
             }
             if self.schema.tables[full] == nil, let sequence = self.ownSequence(full) {
                 return self.add(sequence.sql, sequence.columns, as: table.alias, else: name)
             }
+            if self.schema.tables[full] == nil, PostgresNames.hasRelation(full) {
+                throw LanguageError.unsupported("the system relation \"\(full)\"")
+            }
             if let known = self.schema.tables[full] {
                 relation.table = full
                 if known.hasWideIntegers { self.readsWideIntegers = true }
-                relation.columns = known.columns.map { OutputColumn(name: $0.name, type: $0.type.withoutPrecision) }
+                relation.columns = known.columns.map { column in
+                    var output = OutputColumn(name: column.name, type: column.type.withoutPrecision)
+                    output.isLoose = column.isLoose
+                    return output
+                }
                 relation.neverNull = Set(known.columns.filter { $0.isNotNull || $0.keyPlace > 0 }.map(\.name))
             }
             sql = quoted(full)
@@ -295,7 +313,9 @@ extension Translator {
             return "\(sql) AS \(quoted(called))"
         }
         let all = (columns ?? names.map { OutputColumn(name: $0) }).enumerated().map { index, column in
-            OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
+            var renamed = OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
+            renamed.isLoose = column.isLoose
+            return renamed
         }
         self.checkSpellings(of: all)
         self.scopes[self.scopes.count - 1].append(Relation(name: called, columns: all))
@@ -314,8 +334,8 @@ extension Translator {
         guard !nodes.isEmpty else { return "" }
         let parts = try nodes.map { node in
             let sort = node.sortKey
-            var key = try self.sortKey(Self.meant(sort.node, selected), targets)
-            if let column = self.starColumn(sort.node, selected) { key = (Self.sorting(column), false) }
+            let starred = self.starColumn(sort.node, selected).map { (sql: Self.sorting($0), isNeverNull: false) }
+            let key = try starred ?? self.sortKey(Self.meant(sort.node, selected), targets)
             let isDescending = try Self.isDescending(sort)
             var sql = form(key.sql) + (isDescending ? " DESC" : "")
             switch sort.sortby_nulls {

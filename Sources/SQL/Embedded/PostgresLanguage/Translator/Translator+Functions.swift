@@ -3,7 +3,7 @@ import SQLText
 
 extension Translator {
     /// Functions that SQLite has, or that the server adds, under PostgreSQL's name; and what they return (nil: what their
-    /// first argument is). One that is not here is asked of SQLite as it is.
+    /// first argument is). The result of any other that `Dialect` has is of no known type.
     private static let results: [String: PostgresType?] = [
         "count": .int8, "sum": nil, "avg": .shortNumeric(), "min": nil, "max": nil, "abs": nil, "round": nil,
         "ceil": nil,
@@ -27,14 +27,14 @@ extension Translator {
         "set_config": .text, "current_setting": .text,
         "to_regtype": PostgresType(.oid), "make_date": PostgresType(.date),
 
-        "txid_current": .int8, "pg_backend_pid": .int4, "pg_cancel_backend": .bool, "pg_terminate_backend": .bool,
+        "pg_backend_pid": .int4, "pg_cancel_backend": .bool, "pg_terminate_backend": .bool,
         "array_length": .int4, "array_lower": .int4,
         "array_upper": .int4, "cardinality": .int4,
         "array_to_string": .text,
 
         "pg_sleep": PostgresType(.void), "pg_get_serial_sequence": .text,
         "bool_and": .bool, "bool_or": .bool, "every": .bool,
-        "lastval": .int8, "hashtext": .int4,
+        "lastval": .int8, "bit_count": .int8,
         // SQLite's own.
         "ifnull": nil, "total": .float8, "pi": .float8, "instr": .int4, "unicode": .int4, "julianday": .float8,
     ]
@@ -187,6 +187,7 @@ extension Translator {
         func argument(_ index: Int, _ type: PostgresType? = nil) throws -> String {
             try self.expression(try Self.argument(nodes, index, of: name), expecting: type).sql
         }
+        if name.hasPrefix("pg_get_") { self.gate.hasLooseValues = true }
         // These ignore their options, but a parameter among them still gets the type of its cast.
         for option in nodes.dropFirst() where name.hasPrefix("pg_get_") && option.kind == PG_QUERY__NODE__NODE_TYPE_CAST
         { _ = try self.expression(option) }
@@ -210,6 +211,9 @@ extension Translator {
         case "substring", "substr":
             if nodes.count == 2, nodes[1].constantText != nil {
                 return Expression("pg_substring(\(try argument(0, .text)), \(try argument(1, .text)))", .text)
+            }
+            if nodes.count == 3, let escape = nodes[2].constantText, Int(escape) == nil {
+                throw LanguageError.unsupported("substring with SIMILAR")
             }
             let whole = try self.expression(try Self.argument(nodes, 0, of: name), expecting: .text)
             let places = try nodes.dropFirst().map { try self.expression($0, expecting: .int4) }
@@ -270,7 +274,9 @@ extension Translator {
             return Expression("(SELECT sum(pgsize) FROM dbstat WHERE aggregate AND name IN (\(names)))", .int8)
         case "pg_get_indexdef" where nodes.count == 3 && nodes[1].constantInteger != 0:
             // One column of it: its name, or an expression.
-            let (index, column) = (self.catalog("pg_index"), self.catalog("pg_attribute"))
+            let (index, column) = (
+                self.catalog("pg_index", about: nodes[0]), self.catalog("pg_attribute", about: nodes[0])
+            )
             let place = try argument(1, .int4)
             return Expression(
                 """
@@ -280,7 +286,7 @@ extension Translator {
                 """, .text)
         case "pg_get_constraintdef", "pg_get_indexdef":
             let (relation, key) = name == "pg_get_indexdef" ? ("pg_index", "indexrelid") : ("pg_constraint", "oid")
-            let sql = self.catalog(relation)
+            let sql = self.catalog(relation, about: nodes.first)
             return Expression(
                 Self.look("definition_", in: sql, where: "q.\(key)", is: try argument(0, PostgresType(.oid))), .text)
         case "pg_my_temp_schema":
@@ -507,6 +513,9 @@ extension Translator {
                 FROM g WHERE CASE WHEN \(step) > 0 THEN v + \(step) <= \(arguments[1].sql) ELSE v + \(step) >= \
                 \(arguments[1].sql) END) SELECT v AS generate_series FROM g)
                 """, arguments.contains { $0.type?.kind == .int8 } ? .int8 : arguments[0].type ?? .int4)
+        case _ where Dialect.verdict(onFunction: name, arguments.map { DialectType($0.type) }) == .nonexistent:
+            throw LanguageError.noFunction(
+                "\(name)(\(arguments.map { DialectType($0.type).description }.joined(separator: ", ")))")
         default: throw LanguageError.unsupported("\(name) as a relation")
         }
     }

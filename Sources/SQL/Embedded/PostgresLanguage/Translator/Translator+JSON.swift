@@ -125,10 +125,6 @@ extension Translator {
             }
             return Expression(
                 "pg_json_object_agg('\(isBinary ? "jsonb" : "agg")', \(key), \(value))" + (try self.suffix(call)), type)
-        case "json_object", "jsonb_object":
-            let lists = try nodes.indices.map { try argument($0, texts) }
-            let sql = "pg_json_of_texts(\(lists.joined(separator: ", ")))"
-            return formed(sql)
         case "json_typeof", "jsonb_typeof": return Expression("pg_json_typeof(\(try argument(0)))", .text)
         case "json_array_length", "jsonb_array_length":
             return Expression("pg_json_array_length(\(try argument(0)))", .int4)

@@ -28,14 +28,14 @@ extension Translator {
         }
         let target = try self.table(statement.relation.pointee, isTarget: true)
         let row = "\(quoted(self.scopes.last!.last!.name))._rowid_"
-        let join = try self.expression(statement.join_condition, expecting: .bool).sql
+        let join = try self.truth(statement.join_condition).sql
         var columns = ["\(row) AS r"]
         var clauses: [Clause] = []
         for node in list(statement.merge_when_clauses, statement.n_merge_when_clauses) {
             let clause = node.mergeClause
             var conditions = ["\(row) \(clause.matched != 0 ? "NOTNULL" : "ISNULL")"]
             if let condition = clause.condition {
-                conditions.append(try self.expression(condition, expecting: .bool).sql)
+                conditions.append(try self.truth(condition).sql)
             }
             var found = Clause(clause: clause, condition: conditions.joined(separator: " AND "))
             for (column, value) in try self.values(of: clause, for: table) {

@@ -18,6 +18,12 @@ package enum QualifiedName {
         return (path.contains(schema) ? "" : identifier(schema) + ".") + identifier(plain)
     }
 
+    /// FNV-1a of the name: the same on every node, and after VACUUM.
+    package static func oid(_ name: String) -> Int64 {
+        let hash = name.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+        return Int64(hash & 0x3fff_ffff) + 16_385
+    }
+
     package static func plain(_ name: String) -> String { self.parts(name).name }
 
     /// - Parameter schema: one of PostgreSQL's own, which need no name, or another.
@@ -34,6 +40,7 @@ package enum QualifiedName {
         SQLPiece.all(in: StoredCheck.removed(from: sql)).map { piece in
             if piece.kind == .code {
                 return piece.text.replacingExactly(" COLLATE \(DecimalOrder.name)", with: "")
+                    .replacingExactly(Translator.binaryCollation, with: "")
                     .replacingExactly(" COLLATE NOCASE", with: "").replacingExactly(" AS REAL)", with: " AS float8)")
             }
             guard let (schema, name) = content(ofQuoted: piece.text).map(self.parts), schema != "public", !name.isEmpty
@@ -138,12 +145,18 @@ extension Translator {
     }
 
     /// The query behind a relation of the catalog.
-    func catalog(_ name: String) -> String { self.withTemporary(Catalog.relations[name]!.sql) }
+    /// - Parameter column: names the only rows that are wanted, if it is a column of the catalog.
+    func catalog(_ name: String, about column: Node? = nil) -> String {
+        let sql = Catalog.relations[name]!.sql
+        return self.withTemporary(
+            column.flatMap(self.focus(ofColumn:)).map { CatalogFocus.narrowed(sql, to: $0) } ?? sql)
+    }
 
     /// Lets a query of the catalog see the session's own tables, in place of those that they hide.
     func withTemporary(_ sql: String) -> String {
         guard !self.schema.temporary.isEmpty, !self.definesSchema, !self.storesQuery else { return sql }
         return sql.replacingExactly("main.sqlite_schema", with: Catalog.schemaWithTemporary)
+            .replacingExactly(Catalog.wholeSchema, with: Catalog.schemaWithTemporary)
     }
 
     /// A relation that a text names, as a constant of SQL.

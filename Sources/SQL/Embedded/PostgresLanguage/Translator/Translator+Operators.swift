@@ -15,7 +15,7 @@ extension Translator {
                 name, expression.lexpr, expression.rexpr,
                 isAny: expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_OP_ANY)
         case PG_QUERY__A__EXPR__KIND__AEXPR_DISTINCT, PG_QUERY__A__EXPR__KIND__AEXPR_NOT_DISTINCT:
-            let sides = try self.sides(expression.lexpr, expression.rexpr)
+            let sides = try self.sides("=", expression.lexpr, expression.rexpr)
             let word = expression.kind == PG_QUERY__A__EXPR__KIND__AEXPR_DISTINCT ? "IS NOT" : "IS"
             return Expression("(\(sides.joined(separator: " \(word) ")))", .bool)
         case PG_QUERY__A__EXPR__KIND__AEXPR_NULLIF:
@@ -25,7 +25,7 @@ extension Translator {
             {
                 left = self.cast(left, to: other.isReal ? .float8 : .numeric)
             }
-            let sides = self.comparable([left, right])
+            let sides = try self.compared("=", [left, right])
             // A collation of `citext` has to stay out of the result.
             guard sides[0] == left.sql, !(right.type?.isCaseless ?? false) else {
                 return Expression("(CASE WHEN \(sides[0]) = \(sides[1]) THEN NULL ELSE \(left.sql) END)", left.type)
@@ -61,8 +61,8 @@ extension Translator {
     }
 
     /// Of a comparison, in forms that SQLite compares. Rows are compared field by field: `(at, id) > ($1, $2)`.
-    func sides(_ left: Node, _ right: Node, isSorting: Bool = false) throws -> [String] {
-        if let rows = try self.rows([left, right], { try self.sides($0[0], $0[1], isSorting: isSorting) }) {
+    func sides(_ name: String, _ left: Node, _ right: Node, isSorting: Bool = false) throws -> [String] {
+        if let rows = try self.rows([left, right], { try self.sides(name, $0[0], $0[1], isSorting: isSorting) }) {
             return rows
         }
         if left.kind == PG_QUERY__NODE__NODE_ROW_EXPR, right.kind == PG_QUERY__NODE__NODE_SUB_LINK,
@@ -71,11 +71,11 @@ extension Translator {
             self.subqueries += 1
             let query = try self.select(right.pointee.sub_link.pointee.subselect.asSelect)
             let sides = try self.comparison(
-                of: left, with: Self.atMostOneRow(query), query.columns, isSorting: isSorting)
+                name, of: left, with: Self.atMostOneRow(query), query.columns, isSorting: isSorting)
             return [sides.subject, "(\(sides.query))"]
         }
         let (one, other) = try self.pair(left, right)
-        return self.comparable([one, other], isSorting: isSorting)
+        return try self.compared(name, [one, other], isSorting: isSorting)
     }
 
     /// The same for the subject of IN or BETWEEN, followed by all that it is compared with.
@@ -94,7 +94,7 @@ extension Translator {
             return isRounded && node.kind != PG_QUERY__NODE__NODE_COLUMN_REF
                 ? self.cast(item, to: PostgresType(.float4)) : item
         }
-        return self.comparable([subject] + items, isSorting: isSorting)
+        return try self.compared(isSorting ? ">=" : "=", [subject] + items, isSorting: isSorting)
     }
 
     /// Nil unless all are rows of one length.
@@ -145,7 +145,7 @@ extension Translator {
         switch name {
         case "=", "<>", "!=", "<", ">", "<=", ">=":
             let isSorting = name.contains("<") && name != "<>" || name.contains(">") && name != "<>"
-            let sides = try self.sides(leftNode, rightNode, isSorting: isSorting)
+            let sides = try self.sides(name, leftNode, rightNode, isSorting: isSorting)
             return Expression("(\(sides.joined(separator: " \(name) ")))", .bool)
         case "#-", "?|", "?&":
             let left = try self.expression(leftNode, expecting: PostgresType(.jsonb))
@@ -219,9 +219,10 @@ extension Translator {
         case "@>", "<@":
             let left = try self.expression(leftNode)
             let right = try self.expression(rightNode, expecting: left.type)
+            let contains = self.writesLegacyForms ? JSONContainment.legacy : JSONContainment.current
             let (whole, part) = name == "@>" ? (left, right) : (right, left)
             let type = left.type ?? right.type
-            guard type?.isArray ?? false else { return Expression("pg_contains(\(whole.sql), \(part.sql))", .bool) }
+            guard type?.isArray ?? false else { return Expression("\(contains)(\(whole.sql), \(part.sql))", .bool) }
             return Expression(Self.arraySearch("pg_array_contains", [whole.sql, part.sql], in: type), .bool)
         case "&&" where try self.expression(leftNode).type?.isArray ?? false:
             let left = try self.expression(leftNode)
@@ -278,6 +279,9 @@ extension Translator {
             (left, right) = try self.pair(leftNode, rightNode)
         }
         if let result = try self.timeOperation(name, left, right) { return result }
+        // As one of the dialect's exceptions, a truth value counts as 0 or 1.
+        if left.type == .bool { left.type = .int4 }
+        if right.type == .bool { right.type = .int4 }
         let type: PostgresType? =
             if let one = left.type, let other = right.type, one.isNumber, other.isNumber {
                 if one.isInteger && other.isInteger {
@@ -297,6 +301,13 @@ extension Translator {
             let step = self.real(name, self.cast(left, to: .float8), self.cast(right, to: .float8), as: type!)
             return self.continuing(left, name, right, nested: step) { self.cast($0, to: .float8).sql }
         }
+        // As another, SQLite converts a text. The result is sent as text, but is none.
+        return try self.plainArithmetic(name, left, right, as: type?.isText ?? false ? nil : type)
+    }
+
+    private func plainArithmetic(_ name: String, _ left: Expression, _ right: Expression, as type: PostgresType?) throws
+        -> Expression
+    {
         switch name {
         case "/", "%":
             // SQLite's answer to a division by zero is NULL.
@@ -329,11 +340,18 @@ extension Translator {
             let items = try list(array.elements, array.n_elements).map {
                 try self.expression($0, expecting: subject.type)
             }
-            let values = self.comparable([subject] + items)
+            let values = try self.compared(name, [subject] + items)
             let list = values.dropFirst().joined(separator: ", ")
             return Expression("(\(values[0]) \(isAny ? "IN" : "NOT IN") (\(list)))", .bool)
         }
         var array = try self.expression(rightNode, expecting: type)
+        try self.admitArray(array, else: "42809")
+        if let own = array.type, own.isArray, own != type {
+            // The elements are converted to the subject's type, as a column's affinity would convert them.
+            var element = Expression("value", Self.element(of: own))
+            element.origin = .derived
+            _ = try self.compared(name, [subject, element], isSorting: !["=", "<>", "!="].contains(name))
+        }
         if let own = array.type, Self.areWidenedArrays(own, type) {
             // The elements keep their type: as the subject's they would be rounded.
             type = PostgresType(own.kind, isArray: true)

@@ -93,9 +93,16 @@ extension Translator {
         let windows = self.windows
         defer { self.windows = windows }
         try self.defineWindows(list(statement.window_clause, statement.n_window_clause))
+        let aliases = self.gate.aliases
+        defer { self.gate.aliases = aliases }
+        self.gate.aliases.formUnion(
+            list(statement.target_list, statement.n_target_list).map { text($0.target.name).lowercased() })
+        let outerFocus = self.focus
+        self.focus = try self.focus(of: statement)
+        defer { self.focus = outerFocus }
         var from = try self.relations(list(statement.from_clause, statement.n_from_clause))
         let condition =
-            try statement.where_clause.map { " WHERE \(try self.expression($0, expecting: .bool).sql)" } ?? ""
+            try statement.where_clause.map { " WHERE \(try self.truth($0).sql)" } ?? ""
         let distinct = list(statement.distinct_clause, statement.n_distinct_clause)
         // Of a plain DISTINCT the list holds one empty node, which `list` may leave out.
         let firstOf = distinct.filter { $0.kind != PG_QUERY__NODE__NODE__NOT_SET }
@@ -145,7 +152,7 @@ extension Translator {
         }
         if !groups.isEmpty { sql += " GROUP BY " + groups.joined(separator: ", ") }
         if let condition = statement.having_clause {
-            sql += " HAVING \(try self.expression(condition, expecting: .bool).sql)"
+            sql += " HAVING \(try self.truth(condition).sql)"
         } else if groups.isEmpty, set != nil, !self.grouping.isGathered {
             // All rows are one group, and nothing is gathered of them.
             sql = "SELECT \(selection) FROM (SELECT count(*) FROM \(from.joined(separator: ", "))\(condition))"
@@ -261,6 +268,7 @@ extension Translator {
                 if index >= types.count {
                     types.append(value.type)
                 } else {
+                    if value.sql != "NULL" { try self.admitMixing(types[index], value.type) }
                     types[index] = Self.common(types[index], value.type)
                 }
                 return (node, value)
@@ -312,6 +320,7 @@ extension Translator {
                             let isOrdered = value.type?.order != nil && !value.isColumn
                             parts.append("\(isOrdered ? key : sql) AS \(quoted(shown.name))")
                             var column = OutputColumn(name: shown.name, type: shown.type)
+                            column.isLoose = shown.isLoose
                             column.key = key == sql ? nil : key
                             columns?.append(column)
                         }
@@ -331,6 +340,7 @@ extension Translator {
             let isOrdered = value.type?.order != nil && !value.isColumn
             parts.append("\(isOrdered ? key : value.sql) AS \(quoted(name))")
             var column = OutputColumn(name: name, type: value.type)
+            column.isLoose = value.isLoose
             // Where only the collation differs, a volatile value is sorted by its name, and not computed again.
             if key != value.sql, !(isOrdered && self.isVolatile(key)) { column.key = key }
             if target.val.kind == PG_QUERY__NODE__NODE_COLUMN_REF {

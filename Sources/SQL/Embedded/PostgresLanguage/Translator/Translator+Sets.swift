@@ -38,7 +38,11 @@ extension Translator {
         var columns = left.columns
         for index in columns?.indices ?? 0..<0 { columns![index].key = nil }
         if let others = right.columns, columns?.count == others.count {
-            for index in others.indices { columns![index].type = Self.common(columns![index].type, others[index].type) }
+            for index in others.indices {
+                if columns![index].isLoose || others[index].isLoose { self.gate.hasLooseValues = true }
+                try self.admitMixing(columns![index].type, others[index].type)
+                columns![index].type = Self.common(columns![index].type, others[index].type)
+            }
             left = self.aligned(left, to: columns!)
             right = self.aligned(right, to: columns!)
         }

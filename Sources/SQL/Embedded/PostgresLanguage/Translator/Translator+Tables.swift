@@ -129,7 +129,7 @@ extension Translator {
         let source = self.source(of: node).map { ViewSource.note($0, of: rows) } ?? ""
         let view = quoted(MaterializedView.source(of: name))
         result.sql += [
-            "CREATE VIEW \(view)\(Self.note(of: columns))\(source) AS \(rows)",
+            "CREATE VIEW \(view)\(self.note(of: columns))\(source) AS \(rows)",
             into.skip_data != 0 ? "SELECT 1 WHERE 0" : "INSERT INTO \(quoted(name)) SELECT * FROM \(view)",
         ]
         result.columns = []
@@ -147,6 +147,7 @@ extension Translator {
             return Statement(skipping: "CREATE TABLE AS")
         }
         self.storesQuery = isMaterialized
+        if isMaterialized, self.schema.isCurrent { self.zoneOverride = true }
         var query = try self.select(query)
         guard var found = query.columns else {
             throw LanguageError.unsupported("CREATE TABLE AS with * of this relation")
@@ -325,9 +326,9 @@ extension Translator {
                 continue
             case PG_QUERY__CONSTR_TYPE__CONSTR_GENERATED:
                 let value = try self.coerce(try self.expression(constraint.raw_expr, expecting: type), to: type)
-                let note =
-                    self.source(ofExpression: constraint.raw_expr).map { ViewSource.note($0, of: value.sql) } ?? ""
-                sql += " GENERATED ALWAYS AS (\(note)\(value.sql)) STORED"
+                let source = self.schema.isCurrent ? nil : self.source(ofExpression: constraint.raw_expr)
+                let note = source.map { ViewSource.note($0, of: value.sql) } ?? ""
+                sql += " GENERATED ALWAYS AS (\(note)\(self.sourced(value.sql, from: constraint.raw_expr))) STORED"
             case PG_QUERY__CONSTR_TYPE__CONSTR_DEFAULT:
                 sql += " DEFAULT \(try self.defaultValue(constraint.raw_expr, type))"
             default:
@@ -383,8 +384,8 @@ extension Translator {
         case "pg_now()": return "(\(Catalog.defaults["now()"]!))"
         case "substr(pg_now(), 1, 10)": return "(\(Catalog.defaults["CURRENT_DATE"]!))"
         case "gen_random_uuid()": return "(\(Catalog.defaults["gen_random_uuid()"]!))"
-        case _ where Self.readsClock(sql) && !self.isNow(sql, as: type): return "(\(try self.zoned(true, translated)))"
-        default: return "(\(sql))"
+        case _ where self.isNow(sql, as: type) || !Catalog.isComputed(default: sql): return "(\(sql))"
+        default: return "(\(self.sourced(Self.readsClock(sql) ? try self.zoned(true, translated) : sql, from: node)))"
         }
     }
 
@@ -398,9 +399,9 @@ extension Translator {
         case PG_QUERY__CONSTR_TYPE__CONSTR_NOTNULL: return "NOT NULL"
         case PG_QUERY__CONSTR_TYPE__CONSTR_CHECK:
             let condition = try self.withoutOverflowChecks {
-                try self.expression(constraint.raw_expr, expecting: .bool)
+                try self.truth(constraint.raw_expr)
             }
-            return prefix + "CHECK (\(condition.sql))"
+            return prefix + "CHECK (\(self.sourced(condition.sql, from: constraint.raw_expr)))"
         case PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY:
             return prefix + "PRIMARY KEY " + names(constraint.keys, constraint.n_keys)
         case PG_QUERY__CONSTR_TYPE__CONSTR_FOREIGN:
@@ -469,7 +470,8 @@ extension Translator {
         let parts = try list(statement.index_params, statement.n_index_params).map { node in
             let element = node.indexElement
             names.append(element.expr == nil ? text(element.name) : "expr")
-            let sql = try element.expr.map { "(\(try self.expression($0).sql))" } ?? quoted(text(element.name))
+            let expression = try element.expr.map { self.sourced(try self.expression($0).sql, from: $0) }
+            let sql = expression.map { "(\($0))" } ?? quoted(text(element.name))
             return sql + (element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DESC ? " DESC" : "")
         }
         let given = text(statement.idxname)
@@ -483,7 +485,8 @@ extension Translator {
             "CREATE \(statement.unique != 0 ? "UNIQUE " : "")INDEX \(statement.if_not_exists != 0 ? "IF NOT EXISTS " : "")"
         sql += "\(quoted(name)) ON \(quoted(table)) (\(parts.joined(separator: ", ")))"
         if let condition = statement.where_clause {
-            sql += " WHERE \(try self.expression(condition, expecting: .bool).sql)"
+            let stored = self.sourced(try self.truth(condition).sql, from: condition)
+            sql += " WHERE " + (stored.hasSuffix("*/") ? "(\(stored))" : stored)
         }
         return Statement(action: .run(writes: true), sql: [sql], tag: "CREATE INDEX", columns: [])
     }

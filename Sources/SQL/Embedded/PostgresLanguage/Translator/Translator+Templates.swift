@@ -68,7 +68,7 @@ extension Translator {
             }
             let length = parts.count > 3 ? parts[3] : "length(\(parts[1]))"
             return Expression(
-                "(substr(\(parts[0]), 1, \(parts[2]) - 1) || \(parts[1]) || substr(\(parts[0]), max(1, \(parts[2]) + \(length))))",
+                "(pg_substr(\(parts[0]), 1, \(parts[2]) - 1) || \(parts[1]) || substr(\(parts[0]), max(1, \(parts[2]) + \(length))))",
                 .text)
         case "regexp_match" where nodes.count > 1:
             let arguments = try nodes.map { try self.expression($0, expecting: .text).sql }

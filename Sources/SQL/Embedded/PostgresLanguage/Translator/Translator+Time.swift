@@ -91,10 +91,8 @@ extension Translator {
             $0.map { $0.isMoment || $0 == interval || isTime($0) } ?? false
         }
         guard isOurs else { return nil }
-        throw LanguageError(
-            "42883",
-            "operator does not exist: \(left.type?.description ?? "unknown") \(name) \(right.type?.description ?? "unknown")",
-            hint: "No operator matches the given name and argument types. You might need to add explicit type casts.")
+        throw LanguageError.noOperator(
+            "\(left.type?.description ?? "unknown") \(name) \(right.type?.description ?? "unknown")")
     }
 
     private func moved(_ moment: Expression, _ length: Expression, isBack: Bool) -> Expression {

@@ -37,6 +37,8 @@ extension Translator {
     /// `'account'::regclass` is a number, `16384::regclass` a name.
     private func object(_ value: Expression, _ type: PostgresType) -> Expression? {
         let isNumber = value.type?.isInteger ?? false
+        // The result is a name or a number, and stands for both.
+        if [.regclass, .regnamespace, .regtype, .regproc].contains(type.kind) { self.gate.hasLooseValues = true }
         func look(_ relation: String, _ column: String, _ key: String) -> String {
             Self.look(column, in: self.catalog(relation), where: "q.\(quoted(key))", is: value.sql)
         }
@@ -230,7 +232,7 @@ extension Translator {
 
     /// Whether PostgreSQL stores a value of one type in a column of another without a cast. SQLite would store anything.
     private static func isAssignable(_ from: PostgresType, to type: PostgresType) -> Bool {
-        if type.isText { return true }
+        if type.isText { return type.storedAsText == nil || from.isText }
         guard from.isArray == type.isArray else { return from.kind == .int2vector || from.kind == .oidvector }
         if from.kind == type.kind || from.isNumeric && type.isNumeric || type.isTextual { return true }
         let moments: [PostgresType.Kind] = [.date, .timestamp, .timestamptz]

@@ -85,15 +85,9 @@ extension Translator {
     private static func uses(in node: Node?) -> [String: Int] {
         guard let node else { return [:] }
         var uses: [String: Int] = [:]
-        withUnsafeMutablePointer(to: &uses) { uses in
-            pg_visit_relations(
-                node,
-                { message, context in
-                    let relation = UnsafeRawPointer(message!).load(as: PgQuery__RangeVar.self)
-                    guard text(relation.schemaname).isEmpty else { return }
-                    context!.assumingMemoryBound(to: [String: Int].self).pointee[text(relation.relname), default: 0] +=
-                        1
-                }, uses)
+        for relation in node.messages(PgQuery__RangeVar.self, pg_relation_descriptor()).map(\.pointee)
+        where text(relation.schemaname).isEmpty {
+            uses[text(relation.relname), default: 0] += 1
         }
         return uses
     }
@@ -101,7 +95,9 @@ extension Translator {
     private static func renamed(_ columns: [OutputColumn]?, by table: PgQuery__CommonTableExpr) -> [OutputColumn]? {
         let names = strings(table.aliascolnames, table.n_aliascolnames)
         return columns?.enumerated().map { index, column in
-            OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
+            var renamed = OutputColumn(name: index < names.count ? names[index] : column.name, type: column.type)
+            renamed.isLoose = column.isLoose
+            return renamed
         }
     }
 

@@ -8,6 +8,8 @@ package struct OutputColumn: Equatable, Sendable {
     package var type: PostgresType?
     /// A table's column that has no NULL, as it is.
     var isNeverNull = false
+    /// Its type says nothing about its values: see `GateRecord.hasLooseValues`.
+    var isLoose = false
     /// SQL that sorts it, where that is not the value itself.
     var key: String?
 
@@ -31,6 +33,8 @@ package struct Statement: Sendable {
         case rollbackTo(String)
         case set(name: String, value: String?, isLocal: Bool)
         case show(String)
+        /// No names: all.
+        case setConstraints([ConstraintModes.Name], isDeferred: Bool)
         case resetAll
         case discard(Discarded)
         case prepare(name: String, text: String, types: [PostgresType])
@@ -125,6 +129,10 @@ package struct Statement: Sendable {
     package var drawsKey = false
     /// It changes a row only once: `pg_unchanged` tells whether it has.
     package var changesOnce = false
+    /// What it has that PostgreSQL would refuse, each in one sentence.
+    package var warnings: [String] = []
+    /// The translator has found every column that it names.
+    package var hasResolvedNames = false
     /// `NOWAIT`.
     package var isImpatient = false
     /// `SKIP LOCKED`.
@@ -154,12 +162,14 @@ final class Translator {
     let schema: Schema
     /// The session's.
     let zone: Zone
-    /// What is kept in the schema means the same to every session: there, moments are in UTC.
+    /// What is kept in the schema means the same to every session: there, moments are in UTC, except in views.
     var definesSchema = false
     /// See `zoned(_:_:)`.
     var zoneOverride: Bool?
     /// The query is kept as that of a materialized view.
     var storesQuery = false
+    /// What is being translated will be stored, and older nodes have to run it.
+    var writesLegacyForms: Bool { !self.schema.isCurrent && (self.definesSchema || self.storesQuery) }
     var checksOverflow = true
     /// A table that SQLite defined is in use. Its `INTEGER` columns may hold 64 bits.
     var readsWideIntegers = false
@@ -222,6 +232,9 @@ final class Translator {
     /// The translated operands of the outermost expression that is under way. An operand is often looked at for its type first, and
     /// then translated in another way: without this, each level of nesting would double the work.
     var operands: [Node: [(expected: PostgresType?, result: Expression)]]?
+    var gate = GateRecord()
+    /// By the alias of a relation of the catalog in the innermost FROM: SQL for the names of the only tables that it needs.
+    var focus: [String: [String]] = [:]
     /// Asked now and then whether the client still waits.
     var isCancelled: () -> Bool = { false }
     /// Of the table that is being created: columns whose values tell its rows apart.
@@ -245,6 +258,8 @@ final class Translator {
         var expressions: [String] = []
         /// In PostgreSQL's catalog.
         var catalogName: String?
+        /// See `Translator.focus`.
+        var focus: [String]?
         /// SQL of the columns that a join has once for both its sides: those of USING.
         var shared: [String: Expression] = [:]
         /// A function that returns single values: its name also means its first column.
@@ -306,6 +321,17 @@ struct Expression {
     /// If `sql` is an overflow check: what it checks, and how many checks are nested there, with this one.
     var check: (calculation: String, depth: Int)?
     var calculation: Calculation?
+    var origin = Origin.computed
+    /// See `OutputColumn.isLoose`.
+    var isLoose = false
+
+    enum Origin {
+        case computed
+        /// A column of a query or a view.
+        case derived
+        /// A column of a table.
+        case stored
+    }
 
     /// It is a column's name, and nothing is computed.
     var isColumn: Bool { self.sql.utf8.last == UInt8(ascii: "\"") }

@@ -125,6 +125,18 @@ extension UnsafeMutablePointer where Pointee == PgQuery__Node {
         }
     }
 
+    /// All messages of one kind in the tree.
+    func messages<Message>(_ type: Message.Type, _ kind: UnsafePointer<ProtobufCMessageDescriptor>)
+        -> [UnsafeMutablePointer<Message>]
+    {
+        var found: [UnsafeMutableRawPointer] = []
+        withUnsafeMutablePointer(to: &found) { list in
+            let root = UnsafeMutableRawPointer(self).assumingMemoryBound(to: ProtobufCMessage.self)
+            pg_visit(root, kind, collectMessage, list)
+        }
+        return found.map { $0.assumingMemoryBound(to: Message.self) }
+    }
+
     var isParameter: Bool { self.kind == PG_QUERY__NODE__NODE_PARAM_REF }
 }
 
@@ -137,4 +149,10 @@ func text(_ start: UnsafeMutablePointer<CChar>?) -> String { start.map { String(
 
 func strings(_ start: UnsafeMutablePointer<Node?>?, _ count: Int) -> [String] {
     list(start, count).compactMap(\.string)
+}
+
+/// - Parameter list: points to an array of raw pointers.
+private func collectMessage(_ message: UnsafeMutablePointer<ProtobufCMessage>?, _ list: UnsafeMutableRawPointer?) {
+    guard let message, let list else { return }
+    list.assumingMemoryBound(to: [UnsafeMutableRawPointer].self).pointee.append(UnsafeMutableRawPointer(message))
 }

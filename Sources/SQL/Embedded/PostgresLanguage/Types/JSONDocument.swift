@@ -108,15 +108,20 @@ package indirect enum JSONDocument: Sendable {
 
     // MARK: Comparison
 
-    /// PostgreSQL's `@>`.
-    package func contains(_ other: JSONDocument) -> Bool {
-        switch (self, other) {
+    /// PostgreSQL's `@>`. An array contains a bare value only at the top.
+    /// - Parameter searchesNestedArrays: at any depth, as `JSONContainment.legacy` does.
+    package func contains(_ other: JSONDocument, searchesNestedArrays: Bool = false) -> Bool {
+        func has(_ part: JSONDocument, in whole: JSONDocument) -> Bool {
+            (searchesNestedArrays || whole.isContainer == part.isContainer)
+                && whole.contains(part, searchesNestedArrays: searchesNestedArrays)
+        }
+        return switch (self, other) {
         case (.object(let one), .object(let other)):
             other.allSatisfy { member in
-                one.first { $0.key.isExactly(member.key) }.map { $0.value.contains(member.value) } ?? false
+                one.first { $0.key.isExactly(member.key) }.map { has(member.value, in: $0.value) } ?? false
             }
         case (.array(let one), .array(let other)):
-            other.allSatisfy { item in one.contains { $0.isContainer == item.isContainer && $0.contains(item) } }
+            other.allSatisfy { item in one.contains { $0.isContainer == item.isContainer && has(item, in: $0) } }
         case (.array(let one), _) where !other.isContainer: one.contains { !$0.isContainer && $0.contains(other) }
         case (.null, .null): true
         case (.bool(let one), .bool(let other)): one == other

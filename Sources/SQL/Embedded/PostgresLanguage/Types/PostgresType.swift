@@ -11,6 +11,11 @@ package struct PostgresType: Hashable, Sendable {
     package var isShort = false
     /// `citext`: a text whose letters compare without their case.
     package var isCaseless = false
+    /// Of a type that is stored and sent as `text`, but has other operators.
+    var storedAsText: StoredAsText?
+
+    enum StoredAsText: String { case inet, cidr, macaddr, xml }
+
     /// What a text is one of.
     package var enumeration: Enumeration?
 
@@ -160,6 +165,7 @@ package struct PostgresType: Hashable, Sendable {
         guard let kind else { return nil }
         self.init(kind, length: length, scale: scale, isArray: isArray)
         self.isCaseless = name.lowercased() == "citext" && !isArray
+        self.storedAsText = isArray ? nil : StoredAsText(rawValue: name.lowercased())
     }
 
     /// From a column's declaration in SQLite: "varchar(20)", "numeric(10,2)", "int4[]", "json TEXT". Before `numeric` could be a
@@ -192,10 +198,31 @@ package struct PostgresType: Hashable, Sendable {
         self.isShort = self.kind == .numeric && !self.isArray && !isText
     }
 
+    /// From `viewDeclaration`.
+    package init(viewDeclaration: String) {
+        self.init(declaration: viewDeclaration)
+        if self.kind == .numeric, self.length == 0 { self.length = nil }
+    }
+
+    /// In the note of a view. A computed `numeric` shows a number of places without having a precision, which is 0 here.
+    var viewDeclaration: String {
+        var type = self
+        if self.kind == .numeric, self.length == nil, self.scale != nil { type.length = 0 }
+        return type.declaration
+    }
+
+    /// Whether a column that was declared in SQLite's language may hold values of any type. A `DATETIME` may be a number.
+    package func isLoose(declaredAs declaration: String) -> Bool {
+        if self.isMoment { return !declaration.startsExactly(with: self.kind.rawValue) }
+        guard self == .text else { return false }
+        return !["text", "clob"].contains(declaration.lowercased()) && !declaration.hasSuffix(" TEXT")
+    }
+
     /// As SQLite has to be told, so that it neither takes text for numbers nor loses the type.
     package var declaration: String {
         if let enumeration { return quoted("enum \(enumeration.name) TEXT") }
         if self.isCaseless { return "citext TEXT" }
+        if let storedAsText, !self.isArray { return storedAsText.rawValue + " TEXT" }
         var out = self.kind.rawValue
         switch self.kind {
         case .json, .jsonb, .name, .uuid, .interval: out += " TEXT"
@@ -220,6 +247,7 @@ package struct PostgresType: Hashable, Sendable {
     package var description: String {
         if let enumeration { return QualifiedName.plain(enumeration.name) }
         if self.isCaseless { return "citext" }
+        if let storedAsText, !self.isArray { return storedAsText.rawValue }
         let name =
             switch self.kind {
             case .bool: "boolean"

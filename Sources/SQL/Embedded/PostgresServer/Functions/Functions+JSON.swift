@@ -140,8 +140,11 @@ extension Functions {
             }
             return .text("[" + items.joined(separator: ",") + "]")
         }
-        try self.strict(connection, "pg_contains", 2) { arguments in
-            .integer(try Self.document(arguments[0]).contains(try Self.document(arguments[1])) ? 1 : 0)
+        for name in [JSONContainment.current, JSONContainment.legacy] {
+            try self.strict(connection, name, 2) { arguments in
+                let (whole, part) = (try Self.document(arguments[0]), try Self.document(arguments[1]))
+                return .integer(whole.contains(part, searchesNestedArrays: name == JSONContainment.legacy) ? 1 : 0)
+            }
         }
         // By this they are compared.
         try self.strict(connection, "pg_json_key", 1) { .blob(try Self.document($0[0]).sortingKey) }

@@ -1,6 +1,7 @@
 import Database
 import Glibc
 import PostgresLanguage
+import SQLText
 
 /// PostgreSQL's functions that SQLite lacks, and those that the translator writes.
 struct Functions {
@@ -56,7 +57,6 @@ struct Functions {
                 .integer(Int32(exactly: Self.integer(arguments[0])).map { facts.end($0, reason) } ?? false ? 1 : 0)
             }
         }
-        // FNV-1a of the name: the same on every node, and after VACUUM.
         try self.strict(connection, "pg_name_oid", 1) { arguments in
             .integer(Self.oid(Self.text(arguments[0])))
         }
@@ -107,10 +107,11 @@ struct Functions {
                 let key = item.target.map {
                     "FOREIGN KEY (\(columns)) REFERENCES \(QualifiedName.shown($0, path: path()))"
                 }
+                let check = item.condition.map { "CHECK (\(facts.sources.shown($0)))" }
                 return """
                     {"name":\(Self.jsonString(item.name)),"kind":"\(item.kind.rawValue)","columns":\(list(item.columns)),\
                     "target":\(item.target.map(Self.jsonString) ?? "null"),"targets":\(list(item.targetColumns)),\
-                    "definition":\(Self.jsonString(key ?? item.definition)),"rest":\(Self.jsonString(item.rest))}
+                    "definition":\(Self.jsonString(key ?? check ?? item.definition)),"rest":\(Self.jsonString(item.rest))}
                     """
             }
             return .text("[" + rows.joined(separator: ",") + "]")
@@ -118,10 +119,7 @@ struct Functions {
         try self.strict(connection, "pg_is_always_numbered", 2) { arguments in
             .integer(Schema.isAlwaysNumbered(Self.text(arguments[1]), in: Self.text(arguments[0])) ? 1 : 0)
         }
-        try self.strict(connection, "pg_generation", 2) { arguments in
-            let expression = TableDefinition(Self.text(arguments[0]))?.generation(of: Self.text(arguments[1]))
-            return expression.map { SQLValue.text($0) } ?? .null
-        }
+        try self.addSources(connection)
         try self.strict(connection, "pg_view_type", 3) { arguments in
             Schema.type(of: Self.integer(arguments[1]), in: Self.text(arguments[0])).map { .text($0) } ?? arguments[2]
         }
@@ -166,7 +164,7 @@ struct Functions {
             return .text("[" + labels.map(Self.jsonString).joined(separator: ",") + "]")
         }
         try self.strict(connection, "pg_type_modifier", 1) { arguments in
-            .integer(Int64(PostgresType(declaration: Self.text(arguments[0])).modifier))
+            .integer(Int64(PostgresType(viewDeclaration: Self.text(arguments[0])).modifier))
         }
         try connection.define("format_type", arguments: 2) { [unowned connection] arguments in
             guard case .integer(let oid) = arguments[0] else { return .null }
@@ -188,15 +186,32 @@ struct Functions {
         }
     }
 
+    /// Stored expressions as PostgreSQL has them. Each function takes the name of their table first.
+    private func addSources(_ connection: SQLiteConnection) throws {
+        let facts = self.facts
+        try self.strict(connection, "pg_generation", 3, isConstant: false) { arguments in
+            let (table, column) = (Self.text(arguments[0]), Self.text(arguments[1]))
+            guard let sql = TableDefinition(Self.text(arguments[2]))?.generation(of: column) else { return .null }
+            let role = StoredExpression.Role.generated(facts.sources.type(of: column, in: table))
+            return .text(facts.sources.shown(StoredExpression(sql, as: role, of: table)))
+        }
+        try self.strict(connection, "pg_default_source", 3, isConstant: false) { arguments in
+            let (table, column) = (Self.text(arguments[0]), Self.text(arguments[1]))
+            let role = StoredExpression.Role.defaultValue(facts.sources.type(of: column, in: table))
+            return .text(facts.sources.shown(StoredExpression(Self.text(arguments[2]), as: role, of: table)))
+        }
+        try self.strict(connection, "pg_index_source", 2, isConstant: false) { arguments in
+            let definition = IndexDefinition(Self.text(arguments[1]), of: Self.text(arguments[0]))
+            return definition.map { .text($0.text(showing: facts.sources.shown)) } ?? .null
+        }
+    }
+
     private static func oid(ofDeclaration declaration: String) -> Int64 {
         let type = PostgresType(declaration: declaration)
         return type.enumeration.map { Self.oid("type " + $0.name) } ?? Int64(type.oid)
     }
 
-    static func oid(_ name: String) -> Int64 {
-        let hash = name.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
-        return Int64(hash & 0x3fff_ffff) + 16_385
-    }
+    static func oid(_ name: String) -> Int64 { QualifiedName.oid(name) }
 
     static func text(_ value: SQLValue) -> String {
         if case .text(let text) = value { text } else { WireValue.text(value, as: .text) ?? "" }
@@ -262,6 +277,9 @@ struct Functions {
         for (kind, range) in ranges {
             let error = FunctionError("22003", "\(PostgresType(kind).description) out of range")
             try connection.defineRangeCheck("pg_\(kind.rawValue)", range, error)
+        }
+        try self.strict(connection, "pg_address_key", 2) { arguments in
+            .text(NetworkAddress.key(of: Self.text(arguments[0]), isHardware: arguments[1] == .integer(1)))
         }
         try self.strict(connection, "pg_divisor", 1) { arguments in
             if arguments[0] == .integer(0) || arguments[0] == .real(0) {

@@ -105,6 +105,10 @@ struct PostgresError: Error {
                 "57P01", "terminating connection because the database moves to other nodes", hint: "Connect again.")
         case .dropped: self.init("57P01", "terminating connection: the database was dropped")
         case .denied: self.init("42501", "permission denied: this user may only read this database")
+        case .frozen:
+            self.init(
+                "25006", "the database takes no writes: `kintsugi space convert` is copying it, or has replaced it",
+                hint: "`kintsugi space list` shows an unfinished conversion. Dropping its space allows writes again.")
         case .readOnly:
             self.init(
                 "25006", "the database \"postgres\" holds nothing of its own",
@@ -208,7 +212,7 @@ struct PostgresError: Error {
             1811 where text.hasPrefix("FOREIGN KEY"):
             self.init("23503", "a foreign key is violated: the row that is referred to is not there, or is in use")
         case 275:
-            let name = rest(after: "CHECK constraint failed: ") ?? ""
+            let name = SourceNote.removed(from: rest(after: "CHECK constraint failed: ") ?? "")
             if let type = name.hasPrefix("type ") ? name.dropFirst(5) : nil {
                 if type.hasPrefix("character") {
                     self.init("22001", "value too long for type \(type)")
@@ -253,11 +257,34 @@ struct PostgresError: Error {
                 self.init("54001", "the statement is nested too deeply", hint: LanguageError.otherKindHint)
             } else if text.hasPrefix("there is already ") || text.hasSuffix(" already exists") {
                 self.init("42P07", text.hasPrefix("table ") ? "relation \(text.dropFirst(6))" : text)
+            } else if error.isOfCompilation {
+                self.init(uncompiled: text)
             } else if text.contains("syntax error") || text.contains("incomplete input") {
                 self.init("42601", text, position: error.offset >= 0 ? Int(error.offset) + 1 : nil)
             } else {
                 self.init("42000", text)
             }
+        }
+    }
+
+    /// SQLite gives these mistakes one code, so only its words tell them apart. PostgreSQL refuses them too.
+    private static let mistakes: [(words: String, code: String)] = [
+        ("misuse of aggregate", "42803"), ("misuse of aliased aggregate", "42803"),
+        ("aggregate functions are not allowed", "42803"), ("misuse of window function", "42P20"),
+        ("wrong number of arguments", "42883"), ("may not be used as a window function", "42809"),
+        ("may not be used with non-aggregate", "42809"), ("term out of range", "42P10"),
+        ("duplicate column name", "42701"), ("more than one primary key", "42P16"),
+        ("the same number of", "42601"), ("sub-select returns", "42601"), ("duplicate WITH table name", "42712"),
+        ("generated column", "428C9"), ("no such trigger", "42704"), ("unknown column", "42703"),
+    ]
+
+    /// PostgreSQL's grammar has accepted the statement, and SQLite does not accept its translation.
+    private init(uncompiled reason: String) {
+        if let mistake = Self.mistakes.first(where: { reason.containsExactly($0.words) }) {
+            self.init(mistake.code, reason)
+        } else {
+            self.init(LanguageError.unsupported("this form of the statement"))
+            self.detail = "SQLite says: \(reason)."
         }
     }
 

@@ -180,7 +180,7 @@ extension PostgresSession {
             if known == nil || known!.contains(where: { $0.type == nil }) || !writes || changesRows {
                 // Compiled before it runs, so that a mistake is told at once; and so that `prepare` learns of a table that this
                 // node does not know yet, without which parameters have no types.
-                guard let own = try self.sql.statement(last) else { return nil }
+                guard let own = try self.compile(last, of: statement) else { return nil }
                 let names = known?.count == own.columnCount ? known : nil
                 columns = (0..<own.columnCount).map { index in
                     let type = names?[index].type ?? own.declaredType(index).map { PostgresType(declaration: $0) }
@@ -208,6 +208,14 @@ extension PostgresSession {
             self.translations[exactly: text] = prepared
         }
         return prepared
+    }
+
+    private func compile(_ text: String, of statement: Statement) throws -> SQLiteStatement? {
+        do { return try self.sql.statement(text) } catch  where statement.hasResolvedNames {
+            // The column exists, but SQLite cannot see it from there.
+            guard PostgresError(error).code == "42703" else { throw error }
+            throw LanguageError.unsupported("a reference to a column of another relation in this place")
+        }
     }
 
     /// - Parameter describes: sends RowDescription first, as the simple protocol does.
@@ -238,6 +246,7 @@ extension PostgresSession {
             self.isTimedOut = .now >= self.statementEnd && !self.cancellation.isCancelled
             self.statementEnd = .never
         }
+        self.warn(of: statement)
         switch statement.action {
         case .run: try self.runStatement(prepared, values, formats, describes)
         case .begin, .commit, .rollback, .savepoint, .release, .rollbackTo: try self.transaction(statement)
@@ -320,6 +329,9 @@ extension PostgresSession {
             if !ofSession { self.beginUnit() }
             try self.characterize(characteristics, ofSession: ofSession)
             self.complete(statement.tag)
+        case .setConstraints(let names, let isDeferred):
+            try self.setConstraints(names, isDeferred: isDeferred)
+            self.complete(statement.tag)
         case .show(let name): try self.show(name, describes)
         case .resetAll:
             self.resetSettings()
@@ -341,10 +353,17 @@ extension PostgresSession {
         }
     }
 
+    private func warn(of statement: Statement) {
+        guard !statement.warnings.isEmpty, self.settings.value("client_min_messages")?.lowercased() != "error" else {
+            return
+        }
+        for warning in statement.warnings { self.notice("01000", warning) }
+    }
+
     private func show(_ name: String, _ describes: Bool) throws {
         let age = name == "kintsugi.staleness" ? self.sql.database.staleness.map { "\($0)ms" } ?? "unknown" : nil
         guard let value = age ?? self.settings.value(name) else {
-            throw PostgresError("42704", "unrecognized configuration parameter \"\(name)\"")
+            throw PostgresError(LanguageError.noSetting(name))
         }
         if describes { self.describe([(name, .text)], []) }
         self.out.message("D") { buffer in
@@ -390,7 +409,10 @@ extension PostgresSession {
         try self.checkLocks()
         let version = try self.schemaVersion()
         if version != self.schema?.version { _ = try self.currentSchema() }
-        if writes, let schema = self.schema?.1 { self.watchUniqueness(in: schema) }
+        if writes, let schema = self.schema?.1 {
+            self.watchUniqueness(in: schema)
+            try self.loadConstraintModes(in: schema)
+        }
         return try version == prepared.version ? prepared : self.renew(prepared) ?? prepared
     }
 

@@ -13,6 +13,8 @@ struct SchemaVersion: Equatable {
     var zone: String
     /// Its `search_path`.
     var path: String
+    /// See `Schema.isCurrent`.
+    var isCurrent: Bool
     /// Of the session's own tables.
     var temporary = SQLValue.null
 }
@@ -22,7 +24,8 @@ extension PostgresSession {
         var version = SchemaVersion(
             connection: self.sql.connections,
             cookie: try self.sql.committedSchema ?? self.value(of: "PRAGMA main.schema_version"),
-            own: self.sql.ownSchema, zone: self.settings.zone.name, path: self.settings.searchPath)
+            own: self.sql.ownSchema, zone: self.settings.zone.name, path: self.settings.searchPath,
+            isCurrent: self.server.databases.hasSourcedDefinitions)
         if !self.temporary.isEmpty { version.temporary = try self.value(of: "PRAGMA temp.schema_version") }
         return version
     }
@@ -45,6 +48,8 @@ extension PostgresSession {
         // A table of the session's own hides one of the same name.
         for source in self.temporary.isEmpty ? ["main"] : ["main", "temp"] { try self.read(source, into: &schema) }
         schema.complete()
+        if !version.isCurrent { schema.downgrade() }
+        self.facts.sources = DefinitionSources(schema)
         self.facts.schemas = schema.schemas
         self.facts.temporary = schema.temporaryRelations
         self.schema = (version, schema)
@@ -87,7 +92,8 @@ extension PostgresSession {
             if let content = schema.tables[table], content.isView,
                 let type = Schema.type(of: content.columns.count, in: content.definition)
             {
-                column.type = PostgresType(declaration: type)
+                column.type = PostgresType(viewDeclaration: type)
+                column.isLoose = false
             }
             schema.tables[table]?.columns.append(column)
         }
@@ -138,6 +144,7 @@ extension PostgresSession {
         var column = Schema.Column(
             name: name, type: type, isNotNull: row[column: 3] != .integer(0), keyPlace: place)
         if case .text(let value) = row[column: 4] { column.defaultValue = value }
+        column.isLoose = type.isLoose(declaredAs: declared)
         column.isGenerated = row[column: 6] != .integer(0)
         return column
     }

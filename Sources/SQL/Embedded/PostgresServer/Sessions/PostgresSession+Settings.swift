@@ -42,6 +42,7 @@ extension PostgresSession {
         self.endLocks()
         self.endNotices(isCommit: isCommit)
         self.endCursors(isCommit: isCommit)
+        self.endConstraintModes()
         self.savepoints = []
         self.claimsWork = false
         if let after = self.settingsAfter.take() { self.take(isCommit ? after.commit : after.rollback) }

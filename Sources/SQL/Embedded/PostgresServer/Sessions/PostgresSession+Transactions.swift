@@ -19,6 +19,7 @@ extension PostgresSession {
         let unsaid: [Notices.Notice]
         let cursors: Set<ExactText>
         let channels: Set<ExactText>
+        let constraintModes: ConstraintModes
     }
 
     /// What no rollback takes back, as it was before a request that may run again. Else the second run would find the statement
@@ -164,7 +165,8 @@ extension PostgresSession {
             self.savepoints.append(
                 Savepoint(
                     name: name, settings: self.settings, settingsAfter: self.settingsAfter, unsaid: self.unsaid,
-                    cursors: Set(self.cursors.keys), channels: self.channels.pending))
+                    cursors: Set(self.cursors.keys), channels: self.channels.pending,
+                    constraintModes: self.constraintModes))
         case .release(let name):
             try self.requireBlock("RELEASE SAVEPOINT")
             guard let at = self.savepoints.lastIndex(where: { $0.name.isExactly(name) }), try self.sql.release(name)
@@ -184,6 +186,8 @@ extension PostgresSession {
             self.settingsAfter = saved.settingsAfter
             self.unsaid = saved.unsaid
             self.channels.pending = saved.channels
+            self.constraintModes = saved.constraintModes
+            self.loadedModes?.modes = nil
             self.cursors = self.cursors.filter { saved.cursors.contains($0.key) }
             self.take(saved.settings)
             self.block = .open

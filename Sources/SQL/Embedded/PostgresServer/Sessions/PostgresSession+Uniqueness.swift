@@ -29,7 +29,7 @@ extension PostgresSession {
     func checkUniqueness(isEnd: Bool) throws {
         guard self.sql.isWriting, self.sql.isWatching else { return }
         let schema = try self.currentSchema().1
-        for constraint in schema.deferrable where isEnd || !constraint.isDeferred {
+        for constraint in schema.deferrable where isEnd || !self.constraintModes.isDeferred(constraint) {
             let rows = self.sql.changedRows(of: constraint.table)
             guard !rows.isEmpty else { continue }
             let table = SQLText.quoted(constraint.table)

@@ -44,6 +44,12 @@ final class PostgresSession {
     var unsaid: [Notices.Notice] = []
     var block = Block.idle
     var savepoints: [Savepoint] = []
+    /// What `SET CONSTRAINTS` has said in the transaction under way.
+    var constraintModes = ConstraintModes()
+    /// Nil while SQLite checks each foreign key when its definition says.
+    var loadedModes: LoadedModes?
+    /// The session has looked for definitions to renew, or has left that to another.
+    var hasConsideredRenewal = false
     var statements: [ExactText: Prepared] = [:]
     var portals: [ExactText: Portal] = [:]
     var cursors: [ExactText: Cursor] = [:]
@@ -84,6 +90,7 @@ final class PostgresSession {
         var schemas: Set<String> = []
         /// The session's own tables, views and indexes.
         var temporary: Set<String> = []
+        var sources = DefinitionSources(Schema(database: "", user: ""))
         /// Ends another client's statement, or its connection. False: there is no such client.
         var end: (Int32, Cancellation.Reason) -> Bool = { _, _ in false }
         /// When the transaction under way began.
@@ -176,6 +183,7 @@ final class PostgresSession {
                 if self.request == nil { self.request = (monotonicNow(), false) }
                 try self.checkLogin()
                 try self.handle(message)
+                if self.isBetweenQueries { self.renewDefinitions() }
             }
         } catch let error as ProtocolViolation {
             self.sayGoodbye(PostgresError(error))

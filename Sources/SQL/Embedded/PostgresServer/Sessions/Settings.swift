@@ -89,7 +89,7 @@ struct Settings {
             throw PostgresError("55P02", "parameter \"\(name)\" cannot be changed")
         }
         guard Self.defaults[name] != nil || name.contains(".") else {
-            throw PostgresError("42704", "unrecognized configuration parameter \"\(name)\"")
+            throw PostgresError(LanguageError.noSetting(name))
         }
         func refuse(_ reason: String) -> PostgresError {
             PostgresError("22023", "invalid value for parameter \"\(name)\": \"\(value ?? "")\"", hint: reason)

@@ -1,0 +1,162 @@
+import CPgQuery
+import SQLText
+
+/// An expression in the definition of a table or an index.
+package struct StoredExpression: Hashable {
+    package enum Role: Hashable {
+        /// Of a check or a partial index.
+        case condition
+        /// Of an index.
+        case key
+        case defaultValue(PostgresType)
+        case generated(PostgresType)
+    }
+
+    let table: String
+    let role: Role
+    /// As SQLite keeps it.
+    let sql: String
+
+    package init(_ sql: String, as role: Role, of table: String) {
+        self.sql = sql
+        self.role = role
+        self.table = table
+    }
+
+    /// For the catalog: its source if that is certain, and otherwise its translation.
+    package func shown(in schema: Schema) -> String {
+        if let source = self.source(in: schema) { return source }
+        let pieces = SQLPiece.all(in: QualifiedName.spread(self.sql)).filter { $0.kind != .comment }
+        return unquoted(pieces.map(\.text).joined())
+    }
+
+    /// Why PostgreSQL cannot take it, or nil.
+    func obstacle(in schema: Schema) -> String? {
+        guard let source = self.source(in: schema) else {
+            return "it is stored without its source, or in SQLite's dialect: define it again"
+        }
+        return self.translation(of: source, in: schema)?.warnings.first
+    }
+
+    private func source(in schema: Schema) -> String? {
+        // An operation has its brackets, as in PostgreSQL's catalog.
+        let isGenerated = if case .generated = self.role { true } else { false }
+        if let source = SourceNote.source(in: self.sql) {
+            return isGenerated || self.sql.startsExactly(with: "(") ? "(\(source))" : source
+        }
+        // Release 0.9.0 noted a generated column's source as a view's.
+        let asView = self.sql.replacingExactly("*/", with: "*/ AS ", maxReplacements: 1)
+        if isGenerated, let source = ViewSource.taken(from: asView).source { return "(\(source))" }
+        return self.translatedBack(in: schema)
+    }
+
+    private func translatedBack(in schema: Schema) -> String? {
+        let columns = schema.tables[self.table]?.columns.filter { $0.type == .bool }.map { quoted($0.name) } ?? []
+        let stored = StoredCheck.removed(from: self.sql)
+        var legacy = schema
+        legacy.downgrade()
+        for keepsCasts in [false, true] {
+            let guess = BackTranslation(truthColumns: Set(columns), keepsCasts: keepsCasts).source(of: stored)
+            let translations = [legacy, schema].compactMap { self.translation(of: guess, in: $0) }
+            let isCertain = translations.contains {
+                $0.warnings.isEmpty && Self.gist(of: $0.sql) == Self.gist(of: stored)
+            }
+            if isCertain { return unquoted(guess) }
+        }
+        return nil
+    }
+
+    private func translation(of source: String, in schema: Schema) -> (sql: String, warnings: [String])? {
+        try? PostgresLanguage.parse("SELECT WHERE " + source) { root -> (sql: String, warnings: [String])? in
+            guard let node = try root.asSelect.where_clause, let table = schema.tables[self.table] else { return nil }
+            let translator = Translator(schema, in: .utc)
+            translator.definesSchema = true
+            translator.checksOverflow = false
+            let columns = table.columns.map { OutputColumn(name: $0.name, type: $0.type.withoutPrecision) }
+            translator.scopes = [[Translator.Relation(name: self.table, columns: columns)]]
+            let sql =
+                switch self.role {
+                case .condition: try translator.truth(node).sql
+                case .key: try translator.expression(node).sql
+                case .defaultValue(let type): try translator.defaultValue(node, type)
+                case .generated(let type):
+                    try translator.coerce(translator.expression(node, expecting: type), to: type).sql
+                }
+            return (sql, translator.gate.warnings)
+        }
+    }
+
+    /// Without what does not change the meaning of a translation. Brackets do not, as a guess has the stored ones.
+    private static func gist(of sql: String) -> String {
+        let pieces = SQLPiece.all(in: sql).map { piece in
+            switch piece.kind {
+            case .literal: piece.text
+            case .comment: ""
+            case .name: TableDefinition.plain(piece.text).lowercased()
+            case .code:
+                piece.text.lowercased().filter { !$0.isWhitespace && $0 != "(" && $0 != ")" }
+                    .replacingExactly("isnotnull", with: "notnull").replacingExactly("!=", with: "<>")
+            }
+        }
+        return pieces.joined()
+    }
+}
+
+/// The text that SQLite keeps of an index, taken apart.
+package struct IndexDefinition {
+    private enum Key {
+        case column(String)
+        /// With what follows it: nothing, or its direction.
+        case expression(StoredExpression, String)
+    }
+
+    private let keys: [Key]
+    private let condition: StoredExpression?
+
+    package init?(_ sql: String, of table: String) {
+        let tokens = TableDefinition.tokens(sql).drop { !$0.startsExactly(with: "(") }
+        guard let list = tokens.first else { return nil }
+        self.keys = TableDefinition.tokens(TableDefinition.inner(list)).split(separator: ",").map { key in
+            let hasDirection = ["ASC", "DESC"].contains(key.last?.uppercased())
+            let value = key.dropLast(hasDirection ? 1 : 0).filter { !$0.startsExactly(with: "/*") }
+            guard value.count > 1 || value.first?.startsExactly(with: "(") == true else {
+                return .column(key.joined(separator: " "))
+            }
+            let text = value.count == 1 ? TableDefinition.inner(value[0]) : value.joined(separator: " ")
+            return .expression(StoredExpression(text, as: .key, of: table), hasDirection ? " " + key.last! : "")
+        }
+        let condition = Array(tokens.dropFirst(2))
+        // A note needs brackets around it, or SQLite would not keep it.
+        let isNoted = condition.count == 1 && SourceNote.source(in: TableDefinition.inner(condition[0])) != nil
+        let text = isNoted ? TableDefinition.inner(condition[0]) : condition.joined(separator: " ")
+        self.condition = condition.isEmpty ? nil : StoredExpression(text, as: .condition, of: table)
+    }
+
+    var expressions: [StoredExpression] {
+        var found: [StoredExpression] = []
+        for case .expression(let expression, _) in self.keys { found.append(expression) }
+        if let condition { found.append(condition) }
+        return found
+    }
+
+    /// In the form from which the catalog takes its parts.
+    package func text(showing shown: (StoredExpression) -> String) -> String {
+        let keys = self.keys.map { key in
+            switch key {
+            case .column(let text): text
+            case .expression(let expression, let direction): "(\(shown(expression)))\(direction)"
+            }
+        }
+        return "CREATE INDEX ON \"table\" (\(keys.joined(separator: ", ")))"
+            + (self.condition.map { " WHERE " + shown($0) } ?? "")
+    }
+}
+
+extension TableDefinition {
+    /// The expression of a generated column, as SQLite keeps it.
+    package func generation(of column: String) -> String? {
+        let clauses = self.columns.first { $0.name == column }?.constraints ?? []
+        return clauses.filter { $0.kind == .other }.flatMap(\.tokens).first { $0.startsExactly(with: "(") }.map(
+            Self.inner)
+    }
+}

@@ -1,0 +1,1 @@
+"""Compares the embedded database with PostgreSQL. `Tests/Dialect` uses it."""

@@ -1,0 +1,26 @@
+"""The silent differences that docs/reference/sql.md lists."""
+
+import re
+
+from dialect.twins import Comparison
+
+# Each is searched in the description of a comparison.
+_LISTED = [
+    # PostgreSQL refuses these, and here they run.
+    r"^LAX .*expected 42883 could not identify .* for type json",
+    r"^LAX .*expected 42P17 functions in index",
+    r"^UNCHECKED .*expected 0A000 (cannot use subquery in transform|unit \S+ not supported for type)",
+    r"^UNCHECKED .*expected (2201B invalid regular expression|22023 key value must be scalar)",
+    r"^UNCHECKED .*expected 22P02 invalid input syntax for type (inet|macaddr)",
+    r"^UNCHECKED .*expected 22004 initial position must not be null",
+    # These give another answer.
+    r"^WRONG .*quote_(literal|nullable)\W+(c_inet|'[^']*'::inet)",
+    r"^WRONG .*jsonb?_(build_object|object_agg)\W.*expected \[\(.*'\{ ?\"(true|false|\d+-\d+-\d+T|\\+x)",
+    r"^WRONG .*regexp_(substr|instr)\W.*, '[a-z]?', 1\)",
+    r"^WRONG .*(jsonb_build_array\W+\)|jsonb\W+->>? )",
+    r'^WRONG .*"(overlaps|replace)".*None',
+]
+
+
+def is_listed(comparison: Comparison) -> bool:
+    return any(re.search(pattern, str(comparison)) for pattern in _LISTED)
