@@ -99,6 +99,7 @@ import Testing
         ("select '3000000000'::int4", "22003"), ("select '2023-02-29'::date", "22008"),
         ("create role x", "0A000"), ("insert into account (nix) values (1)", "42703"),
         ("create table t(x int) partition by range (x)", "0A000"),
+        ("select group_concat(name order by id) from account", "42883"),
     ]) func refusals(_ text: String, _ code: String) throws {
         #expect { try PostgresLanguage.translate(text, Self.schema) } throws: { ($0 as? LanguageError)?.code == code }
     }
@@ -117,7 +118,7 @@ import Testing
         "create database d template other", "create database d encoding 'LATIN1'",
         "declare c binary cursor for select 1",
         "explain analyze delete from account", "set x.y from current", "set transaction snapshot '1'",
-        "select group_concat(name order by id) from account", "select now() filter (where true)",
+        "select now() filter (where true)",
         "select abs(1.5) filter (where true)",
         "select * from generate_series(distinct 1, 2)",
         "select count(*) over (order by at range '1 day' preceding) from account",
