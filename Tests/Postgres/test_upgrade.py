@@ -186,7 +186,8 @@ def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(clus
     shop.run("create table jobs.queue as select generate_series(1, 100); alter role web set timezone = 'Japan'", **web)
     shop.run("""
         create extension unaccent;
-        create function plain(text) returns text immutable language plpgsql as 'begin return unaccent($1); end';
+        create function plain(text) returns text immutable language plpgsql set search_path = public
+          as 'begin return unaccent($1); end';
         create index on notes using gin (plain(body) gin_trgm_ops)""")
     slot = ["--slot", "feed", "--create-slot", "--dbname", shop.url(1)]
     subprocess.run([shop.program("pg_recvlogical"), *slot], check=True)
@@ -212,7 +213,7 @@ def test_an_upgrade_keeps_roles_row_security_extensions_locale_and_settings(clus
         assert HOST in shop.run("select host(client_addr) from pg_stat_activity where usename = 'web'", **dba)
     shop.run("select lo_creat(-1)", **web)
     shop.run("revoke clerks from web")
-    assert shop.run("select proconfig from pg_proc where proname = 'plain'") == [None]
+    assert shop.run("select proconfig from pg_proc where proname = 'plain'") == [["search_path=public"]]
     shop.run("drop function plain cascade; drop extension unaccent")
     for login, sql in (web, "table notes"), (web, "select lo_create(0)"), (reader, "set role kintsugi_reader"):
         with pytest.raises(errors.InsufficientPrivilege):
@@ -265,7 +266,7 @@ def test_indexes_agree_with_their_tables_after_an_upgrade(cluster, subtests, loc
         create function app.fold(text) returns text return upper($1) || to_timestamp(0);
         create function public.fold(text) returns text return lower($1);
         create function key(text) returns text immutable language plpgsql set work_mem = '5MB'
-          as 'begin return fold($1); end';
+          as 'begin return app.fold($1); end';
         create table x as select s, to_jsonb(s) as j, (s, 1)::pair as p, span(s, s, '[]') as r from words""")
     lookups = {
         "(j)": "j = o.j",
@@ -321,6 +322,81 @@ def test_an_upgrade_leaves_no_row_in_the_wrong_partition(cluster):
         shop.run("insert into x table late")
     assert shop.run("select sum((select count(*) from x where s = words.s)) from words") == [600]
     assert shop.run("select indexname from pg_indexes where schemaname = 'public'") == ["t_pkey"]
+
+
+# It fails if the superuser calls it.
+GUARDED = """create function guarded(text) returns bool immutable language plpgsql as $$ begin
+    if (select rolsuper from pg_roles where rolname = current_user) then raise 'called as the superuser'; end if;
+    return $1 <> 'bad'; end $$"""
+
+
+@with_newer
+def test_no_check_of_a_domain_runs_as_the_superuser(cluster):
+    shop = old_space(cluster, "--copies=1", "--locale", "en-US")
+    shop.run(f"""{GUARDED}; create domain tag as text check (guarded(value));
+        create domain plain as text check (1 / (current_user <> 'kintsugi_admin')::int = 1);
+        create type pair as (first tag, second plain);
+        create table post (tags tag[] default '{{new}}', words plain[] default '{{a}}', p pair default '(a,b)');
+        insert into post default values; alter table post add column later tag[] default '{{old}}';
+        create view tagged as select '{{x}}'::tag[]; create index on post (guarded(tags[1]));
+        create table parts (tags tag[]) partition by list (tags);
+        create table part partition of parts for values in ('{{a}}')""")
+    definitions = "select pg_get_functiondef('guarded'::regproc)"
+    before = shop.run(definitions)
+    assert outcome(begin(shop, "--dry-run"))["stage"] == "passed"
+    upgrade(shop)
+    assert shop.run("select later::text from post") == ["{old}"]
+    assert shop.run(definitions) == before
+    assert shop.run("select evtname from pg_event_trigger") == ["kintsugi_warn_of_bypass"]
+    with pytest.raises(errors.CheckViolation):
+        shop.run("select 'bad'::tag")
+
+
+@with_newer
+def test_a_call_that_the_load_would_evaluate_is_refused_by_name(cluster):
+    shop = old_space(cluster, "--copies=1")
+    shop.run(f"""{GUARDED}; create function wrapper(text) returns bool immutable return guarded('x') and $1 = '';
+        create table inlined (s text, b bool generated always as (wrapper(s)) stored);
+        create table folded (b bool generated always as (guarded('x')) stored)""")
+    (obstacle,) = outcome(begin(shop, "--dry-run"))["obstacles"]
+    assert "would call public.guarded(text) as the superuser" in obstacle
+    assert "folded" in obstacle
+    shop.run("drop table folded")
+    upgrade(shop)
+    assert shop.run("insert into inlined values ('') returning b") == [True]
+
+
+@with_newer
+def test_an_upgrade_that_changes_roles_is_abandoned(cluster):
+    shop = old_space(cluster, "--copies=1", "--allow-roles")
+    shop.run(f"""create function meddle() returns void language plpgsql as $$ begin
+          if current_setting('server_version_num')::int / 10000 > {OLD} then create role stowaway; end if; end $$;
+        create function key(int) returns int immutable language plpgsql set search_path = public
+          as 'begin perform meddle(); return $1; end';
+        insert into t values (1); create index on t (key(id))""")
+    assert "new: role stowaway" in outcome(begin(shop))["obstacles"][0]
+    expect_version(shop, OLD)
+
+
+@with_newer
+def test_a_dry_run_names_stored_words_and_functions_that_need_a_path(cluster):
+    shop = old_space(cluster, "--copies=1", "--extensions", "unaccent")
+    shop.run("""create function plain(text) returns text immutable language plpgsql as 'begin return unaccent($1); end';
+        create function rank(text) returns int immutable language plpgsql as 'begin return (select count(*) from t); end';
+        create function sound(text) returns text immutable language plpgsql as 'begin return lower($1); end';
+        create table empty (s text); create index on empty (plain(s));
+        create table notes (s text, words tsvector generated always as (to_tsvector('english', s)) stored);
+        insert into notes values ('added'); create index on notes (rank(s));
+        create table other as select 'a' as s; create index on other (sound(s))""")
+    result = outcome(begin(shop, "--dry-run"))
+    repairs = [obstacle.rpartition(": ")[2] for obstacle in result["obstacles"]]
+    assert repairs == [f"ALTER FUNCTION public.{name}(text) SET search_path = public" for name in ("plain", "rank")]
+    assert outcome(begin(shop))["stage"] == "abandoned"
+    shop.run(";".join(repairs))
+    (loss,) = upgrade(shop)["losses"]
+    assert "public.notes.words" in loss
+    shop.run(loss.rpartition(": ")[2] + "; analyze")
+    assert shop.run("select s from notes where words @@ plainto_tsquery('english', s)") == ["added"]
 
 
 @with_newer

@@ -13,6 +13,72 @@ package enum UpgradeScript {
         SELECT 'the replication slot ' || slot_name FROM pg_replication_slots WHERE slot_type = 'logical'
         UNION ALL SELECT 'the rows of the unlogged table ' || oid::regclass FROM pg_class
           WHERE relkind = 'r' AND relpersistence = 'u'
+        UNION ALL \(Self.storedWords)
+        """
+
+    /// A generated column is computed again only if an update names one of the columns that it reads.
+    private static let sourceColumn = """
+        SELECT min(source.attname) FROM pg_depend JOIN pg_attribute source ON (source.attrelid, source.attnum) = (refobjid, refobjsubid)
+        WHERE (classid, objid) = (pg_attrdef.tableoid, pg_attrdef.oid) AND source.attgenerated = ''
+        """
+
+    /// Each version splits, stems and folds some words differently, so a new query can miss what the old one has stored.
+    private static let storedWords = """
+        SELECT format('search hits in %s.%I, until you %s', c.oid::regclass, attname, CASE
+            WHEN relkind = 'm' THEN format('run: REFRESH MATERIALIZED VIEW %s', c.oid::regclass)
+            WHEN attgenerated = 's' THEN format('run: UPDATE %s SET %2$I = %2$I', c.oid::regclass, coalesce(
+              (\(Self.sourceColumn)), attname))
+            ELSE format('compute it again: UPDATE %s SET %I = to_tsvector(...)', c.oid::regclass, attname) END)
+        FROM pg_class c JOIN pg_attribute ON attrelid = c.oid JOIN pg_type t ON t.oid = atttypid
+          LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum)
+        WHERE relkind IN ('r', 'p', 'm') AND relpersistence = 'p' AND NOT relispartition AND attgenerated <> 'v'
+          AND ('tsvector'::regtype IN (t.oid, typbasetype, typelem) OR attgenerated = 's' AND EXISTS
+            (SELECT FROM pg_depend d JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid)
+              WHERE (classid, objid) = (pg_attrdef.tableoid, pg_attrdef.oid)
+                AND prosrc || coalesce(pg_get_function_sqlbody(p.oid), '') ~* 'unaccent|to_tsvector'))
+        """
+
+    /// From this version on, `ANALYZE`, `REINDEX` and `CREATE INDEX` call functions without the session's `search_path`.
+    package static let versionWithoutPath = 17
+
+    /// For the old server. Each row has a table, the obstacle if a function of its indexes needs the `search_path`, and whether
+    /// that function's source shows the need.
+    ///
+    /// - Parameter path: the server's own.
+    package static func pathDependents(path: String) -> String {
+        """
+        SELECT indrelid::regclass,
+          format('the function of the index %s needs a search_path of its own: ALTER FUNCTION %s SET search_path = %s',
+            min(indexrelid::regclass::text) OVER (PARTITION BY p.oid), p.oid::regprocedure, coalesce(
+              (SELECT substr(setting, strpos(setting, '=') + 1) FROM pg_db_role_setting, unnest(setconfig) setting
+                WHERE setrole IN (0, '\(Role.owner)'::regrole) AND setting ~* '^search_path='
+                  AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+                ORDER BY setrole DESC, setdatabase DESC LIMIT 1), \(literal(path)))),
+          EXISTS (SELECT FROM regexp_matches(lower(prosrc), '(?<![.[:alnum:]_])([[:alnum:]_]+)[(]', 'g') word
+            WHERE (SELECT bool_and(pronamespace <> 'pg_catalog'::regnamespace) FROM pg_proc WHERE proname = word[1]::name))
+        FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_depend ON (classid, objid) = (c.tableoid, c.oid)
+          JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid)
+        WHERE relkind = 'i' AND relpersistence <> 't' AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner)
+          AND NOT EXISTS (SELECT FROM unnest(proconfig) setting WHERE setting ~* '^search_path=') ORDER BY 2, 1
+        """
+    }
+
+    /// Calls the functions of a table's indexes for some rows. PostgreSQL does that as the table's owner.
+    package static func trial(ofTable table: String) -> String {
+        "BEGIN; SET LOCAL lock_timeout = '5s'; SET LOCAL default_statistics_target = 1; ANALYZE \(table)"
+    }
+
+    /// A row for each role and each membership, in hexadecimal, so that no name can end a statement of `completion`.
+    package static let rights = """
+        SELECT encode(convert_to(fact, 'UTF8'), 'hex') AS fact FROM (
+          SELECT concat_ws(' ', 'role', quote_ident(rolname), CASE WHEN rolsuper THEN 'SUPERUSER' END,
+              CASE WHEN rolinherit THEN 'INHERIT' END, CASE WHEN rolcreaterole THEN 'CREATEROLE' END,
+              CASE WHEN rolcreatedb THEN 'CREATEDB' END, CASE WHEN rolcanlogin THEN 'LOGIN' END,
+              CASE WHEN rolreplication THEN 'REPLICATION' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
+              'CONNECTION LIMIT ' || nullif(rolconnlimit, -1)) AS fact
+            FROM pg_authid WHERE rolname !~ '^pg_'
+          UNION ALL SELECT concat_ws(' ', member::regrole, 'in', roleid::regrole, CASE WHEN bool_or(admin_option) THEN 'WITH ADMIN' END)
+            FROM pg_auth_members WHERE pg_get_userbyid(member) !~ '^pg_' GROUP BY member, roleid) facts
         """
 
     /// A collation with rules of its own, whose version therefore also names the release of ICU's data.
@@ -34,29 +100,54 @@ package enum UpgradeScript {
     package static let preparation: String = """
         SET search_path = pg_catalog, pg_temp;
         DO $setup$ BEGIN \(ServerSetup.functions.split(separator: "\n").joined(separator: "\n")) END $setup$;
+        \(DormantCode.trigger)
 
         VACUUM FREEZE
         """
 
+    /// The other databases, which also have what `preparation` has left for the load.
+    package static let templates = ["template0", "template1", "postgres"]
+    package static let completionOfTemplate = DormantCode.dropTrigger
+
     /// `pg_upgrade` leaves out what the node has added to the catalog. Without the comment, that is set up again.
     ///
-    /// - Parameter users: the names of those with a right in the space.
-    package static func completion(from version: Int, repairs: [String], users: [String]) -> String {
+    /// - Parameters:
+    ///   - rights: the old server's answer to that query.
+    ///   - users: the names of those with a right in the space.
+    package static func completion(from old: Int, to new: Int, repairs: [String], rights: [String], users: [String])
+        -> String
+    {
+        let steps = [
+            Self.findChangedCollations, Self.findSettings, Self.findPartitions, DormantCode.restoreFunctions,
+            Self.lendingSettings(to: Self.checkPartitions), DormantCode.restoreChecks,
+            new >= Self.versionWithoutPath ? Self.forgetPath : "", Self.lendingSettings(to: Self.rebuildIndexes),
+            Self.refreshCollations, Self.compareRights,
+            old < RoleState.Server.versionWithOptions ? Self.memberships : "",
+        ]
         let block = """
-            DECLARE item record; here record; changed oid[]; containers oid[]; lent oid[]; settings text[];
+            DECLARE item record; here record; changed oid[]; containers oid[]; lent oid[]; settings text[]; partitions jsonb;
               users name[] := ARRAY[\(users.map(literal).joined(separator: ", "))]::name[];
-            BEGIN \(Self.collations) \(version < RoleState.Server.versionWithOptions ? Self.memberships : "") END
+              rights text[] := ARRAY[\(rights.map(literal).joined(separator: ", "))]::text[];
+            BEGIN \(steps.joined(separator: " ")) END
             """
         return """
             SET search_path = pg_catalog, pg_temp;
-            COMMENT ON ROLE \(Role.superuser) IS NULL; \(repairs.joined(separator: " "))
+            \(DormantCode.dropTrigger) COMMENT ON ROLE \(Role.superuser) IS NULL; \(repairs.joined(separator: " "))
             DO \(literal(block))
             """
     }
 
-    /// The functions of indexes and partition keys get the settings of a writer's session for a while, before their own.
-    /// A single-user server ignores the database's settings, and from version 17 on an index is built without the session's path.
-    private static let lendSettings: String = """
+    /// After the last of the users' functions has run.
+    private static let compareRights = """
+        FOR item IN SELECT string_agg(CASE WHEN fact IS NULL THEN 'lost: ' ELSE 'new: ' END
+            || convert_from(decode(coalesce(fact, former), 'hex'), 'UTF8'), ', ') AS differences
+          FROM (\(Self.rights)) present FULL JOIN unnest(rights) former ON former = fact
+          WHERE fact IS NULL OR former IS NULL HAVING count(*) > 0
+        LOOP RAISE 'the upgrade would change roles (%)', item.differences; END LOOP;
+        """
+
+    /// Those of a writer's session. A single-user server ignores the database's settings.
+    private static let findSettings: String = """
         settings := ARRAY(SELECT 'search_path=' || reset_val FROM pg_settings WHERE name = 'search_path')
           || ARRAY(SELECT setting FROM pg_db_role_setting, unnest(setconfig) setting
             WHERE setrole IN (0, '\(Role.owner)'::regrole) AND setdatabase IN (0, here.oid)
@@ -64,8 +155,21 @@ package enum UpgradeScript {
             ORDER BY setrole, setdatabase);
         lent := ARRAY(SELECT p.oid FROM pg_depend JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid)
           WHERE classid = 'pg_class'::regclass AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner));
-        UPDATE pg_proc SET proconfig = settings || proconfig WHERE oid = ANY (lent);
         """
+
+    /// An index that needs the path has to stop the upgrade: the new version could neither analyze nor restore it.
+    private static let forgetPath = """
+        settings := ARRAY(SELECT setting FROM unnest(settings) setting WHERE setting !~* '^search_path=');
+        """
+
+    /// The functions of indexes and partition keys get the `settings` for a while, before their own.
+    private static func lendingSettings(to step: String) -> String {
+        """
+        UPDATE pg_proc SET proconfig = nullif(settings || proconfig, '{}') WHERE oid = ANY (lent);
+        \(step)
+        UPDATE pg_proc SET proconfig = nullif(proconfig[cardinality(settings) + 1:], '{}') WHERE oid = ANY (lent);
+        """
+    }
 
     /// Functions such as `to_tsvector` and `unaccent` change their results between versions, and any other may call them.
     /// From version 18 on, text search and trigrams follow the database's ICU locale.
@@ -79,14 +183,21 @@ package enum UpgradeScript {
         LOOP EXECUTE format('REINDEX INDEX %s', item.name); END LOOP;
         """
 
-    /// An index counts the misplaced rows, because a query would run the key's functions as the superuser.
-    private static let checkPartitions = """
-        FOR item IN SELECT oid::regclass AS name, relnamespace::regnamespace || '.kintsugi_misplaced' AS index,
-            coalesce(pg_get_partition_constraintdef(oid), 'true') AS bounds
+    /// While the users' functions are disabled, because PostgreSQL simplifies a partition key when it reads it.
+    private static let findPartitions = """
+        partitions := (SELECT jsonb_agg(jsonb_build_object('name', oid::regclass::text,
+            'index', relnamespace::regnamespace || '.kintsugi_misplaced',
+            'bounds', coalesce(pg_get_partition_constraintdef(oid), 'true')))
           FROM pg_class c WHERE changed <> '{}' AND relkind = 'r' AND relispartition
             AND EXISTS (SELECT FROM pg_partition_ancestors(c.oid) JOIN pg_partitioned_table ON partrelid = relid
-              WHERE partcollation::oid[] && changed OR partclass::oid[] && containers OR partexprs IS NOT NULL)
-        LOOP
+              WHERE partcollation::oid[] && changed OR partclass::oid[] && containers OR partexprs IS NOT NULL));
+        """
+
+    /// An index counts the misplaced rows, because a query would run the key's functions as the superuser. That still reads the
+    /// bounds, and a function may have given a domain a new check since the last partition.
+    private static let checkPartitions = """
+        FOR item IN SELECT * FROM jsonb_to_recordset(partitions) AS p (name text, index text, bounds text) LOOP
+          \(DormantCode.hideChecks)
           EXECUTE format('CREATE INDEX kintsugi_misplaced ON %s ((1)) WHERE NOT (%s)', item.name, item.bounds);
           IF (SELECT reltuples > 0 FROM pg_class WHERE oid = item.index::regclass) THEN
             RAISE 'the new version sorts text differently, so rows of % belong in another partition: detach it first', item.name;
@@ -96,7 +207,7 @@ package enum UpgradeScript {
         """
 
     /// The new programs may bring another ICU. Expressions and containers can compare text without showing a collation.
-    private static let collations: String = """
+    private static let findChangedCollations: String = """
         SELECT * INTO here FROM pg_database WHERE datname = current_database();
         changed := ARRAY(SELECT oid FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
           OR collprovider = 'd' AND here.datcollversion <> pg_database_collation_actual_version(here.oid));
@@ -106,8 +217,9 @@ package enum UpgradeScript {
         END IF;
         containers := ARRAY(SELECT oid FROM pg_opclass
           WHERE opcintype = ANY ('{jsonb, record, anyarray, anyrange, anymultirange}'::regtype[]));
-        \(Self.lendSettings) \(Self.checkPartitions) \(Self.rebuildIndexes)
-        UPDATE pg_proc SET proconfig = nullif(proconfig[cardinality(settings) + 1:], '{}') WHERE oid = ANY (lent);
+        """
+
+    private static let refreshCollations = """
         FOR item IN SELECT oid::regcollation AS name FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)
         LOOP EXECUTE format('ALTER COLLATION %s REFRESH VERSION', item.name); END LOOP;
         EXECUTE format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database());

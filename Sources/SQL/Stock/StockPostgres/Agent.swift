@@ -198,6 +198,7 @@ final class Agent {
         case .convert:
             let conversion = try Conversion(upgrade, of: self.space)
             try self.rebuild("converting to PostgreSQL \(upgrade.to)") {
+                server.gate?.drain()
                 try conversion.convert { server.shutDown(keepWaiting) }
             }
             self.convertedFor = upgrade.number

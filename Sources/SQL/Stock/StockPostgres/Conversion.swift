@@ -78,17 +78,22 @@ struct Conversion {
         }
     }
 
-    /// - Parameter shutDown: stops the old server.
+    /// - Parameter shutDown: stops the old server, which must have no clients any more.
     func convert(shutDown: () -> Void) throws {
-        let repairs = try AdminSession(self.space.directory.connect(), in: self.space).rows(
-            of: UpgradeScript.repairs
-        ).compactMap(\.first)
+        let completion = try self.completion()
         shutDown()
         close(try self.space.directory.lock(self.isWanted))
         try self.runUpgrade(["--old-port=\(Self.port.old)"])
-        let users = RoleKeeper.users(of: self.space)
-        try self.runAlone(
-            UpgradeScript.completion(from: self.upgrade.from, repairs: repairs, users: users), in: self.space.name)
+        try self.runAlone(completion, in: self.space.name)
+        for template in UpgradeScript.templates { try self.runAlone(UpgradeScript.completionOfTemplate, in: template) }
+    }
+
+    private func completion() throws -> String {
+        let sql = try AdminSession(self.space.directory.connect(), in: self.space)
+        return UpgradeScript.completion(
+            from: self.upgrade.from, to: self.upgrade.to,
+            repairs: try sql.rows(of: UpgradeScript.repairs).compactMap(\.first),
+            rights: try sql.rows(of: UpgradeScript.rights).compactMap(\.first), users: RoleKeeper.users(of: self.space))
     }
 
     // MARK: The programs

@@ -11,6 +11,8 @@ struct UpgradeCheck: Sendable {
     private static let maxFindingBytes = 400
     /// An empty database with its WAL.
     private static let emptyBytes = 64 << 20
+    /// The SQLSTATEs for an unknown function or operator, table, and type or dictionary.
+    private static let undefinedNames: [String?] = ["42883", "42P01", "42704"]
 
     let space: PostgresSpace
     let upgrade: PostgresUpgrade
@@ -25,6 +27,7 @@ struct UpgradeCheck: Sendable {
             let sql = try AdminSession(self.space.directory.connect(), in: self.space)
             obstacles += try sql.rows(of: UpgradeScript.obstacles).compactMap(\.first)
             losses = try sql.rows(of: UpgradeScript.losses).compactMap(\.first)
+            obstacles += try self.functionsThatNeedAPath(in: sql)
         }
         attempt {
             let conversion = try Conversion(self.upgrade, of: self.space)
@@ -43,6 +46,31 @@ struct UpgradeCheck: Sendable {
         while self.space.propose(.upgrade(number: self.upgrade.number, command: result)) == nil, !self.space.isEnded {
             usleep(50_000)
         }
+    }
+
+    private func functionsThatNeedAPath(in sql: AdminSession) throws -> [String] {
+        guard self.upgrade.to >= UpgradeScript.versionWithoutPath else { return [] }
+        let path = self.space.record.specification?.settings["search_path"] ?? "public"
+        var obstacles: [String] = []
+        for row in try sql.rows(of: UpgradeScript.pathDependents(path: path)) where row.count == 3 {
+            let (table, obstacle, isEvident) = (row[0], row[1], row[2] == "t")
+            guard obstacle != obstacles.last, try isEvident || self.lacksNames(table, in: sql) else { continue }
+            obstacles.append(obstacle)
+        }
+        return obstacles
+    }
+
+    /// Whether a function of the table's indexes fails to find something under the session's empty path.
+    private func lacksNames(_ table: String, in sql: AdminSession) throws -> Bool {
+        let keepWaiting = { self.space.record.upgradeUnderWay?.number == self.upgrade.number && !self.space.isEnded }
+        var code: String?
+        do {
+            try sql.run(UpgradeScript.trial(ofTable: table), keepWaiting)
+        } catch let failure as Failure where failure.code != nil {
+            code = failure.code
+        }
+        try sql.run("ROLLBACK")
+        return Self.undefinedNames.contains(code)
     }
 
     private func checkRoom() throws {
