@@ -123,7 +123,7 @@ def test_an_import_changes_the_sort_order_only_on_request(cluster, old_server, c
     create("--copies=1", "--locale=en_US.UTF-8").run("drop table t")
     move, server = ["space", "import", "other"], f"postgresql://postgres@{HOST}:{OLD_PORT}"
     assert "--locale sv," in refusal(*move, f"{server}/sv")
-    assert "--locale C," in refusal(*move, f"{server}/postgres")
+    assert "--locale C.UTF-8," in refusal(*move, f"{server}/postgres")
     cluster.ask(*move, f"{server}/en-US")
     cluster.ask(*move, f"{server}/sv", "--change-locale")
 

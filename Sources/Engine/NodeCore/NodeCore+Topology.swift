@@ -12,8 +12,13 @@ package struct Topology: Sendable {
         package var hasCopy = true
         /// False if its disk is full or failing.
         package var takesWrites = true
-        /// False if its process is known to be gone, rather than silent.
         package var isConnected = true
+        /// Its heartbeats are missing, or it is gone.
+        package var isSuspected = false
+        /// Its port refuses connections, so its process is not merely silent.
+        package var isGone = false
+        /// 0 for this node, and for one that has not connected yet.
+        package var run: Run = 0
 
         package init(_ id: NodeID) { self.id = id }
     }
@@ -47,7 +52,11 @@ extension NodeCore {
             node.isDrained = self.roster.register[id]?.part == .drained || self.roster.register.isLeaving(id)
             node.takesWrites = !self.disks.diskLevel(of: id).isFailing
             node.hasCopy = voters.contains { $0.node == id }
-            node.isConnected = self.roster.peers.first { $0.member.node == id }?.isConnected ?? true
+            guard let peer = self.roster.peers.first(where: { $0.member.node == id }) else { return node }
+            node.isConnected = peer.isConnected
+            node.isSuspected = peer.isSuspected
+            node.isGone = peer.isRefused
+            node.run = peer.run
             return node
         }
         var nodes = self.roster.peers.map {

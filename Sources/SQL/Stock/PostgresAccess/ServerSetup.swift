@@ -3,7 +3,7 @@
 /// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
 package enum ServerSetup {
     /// Raise it with any change to a script here or in `ExtensionGrants`, so that existing spaces run it.
-    package static let version = 2
+    package static let version = 3
     /// Within a copy's directory. With a backend's process ID, it names the file that has the client's address.
     package static let addressPrefix = "run/client-"
     /// They would pass by `StreamCommand`, and by the wait for the quorum.
@@ -56,7 +56,10 @@ package enum ServerSetup {
     package static let database = """
         DO $setup$ DECLARE item record; BEGIN
           \(Self.functions)
-          IF to_regproc('kintsugi_warn_of_bypass') IS NULL THEN \(Self.sessionView) \(Self.rowSecurityWarning) END IF;
+          \(Self.rowSecurityWarning)
+          IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_warn_of_bypass') THEN
+            \(Self.sessionView) \(Self.rowSecurityTrigger)
+          END IF;
           IF to_regproc('kintsugi_client') IS NULL THEN \(Self.clientAddresses) END IF;
           FOR item IN SELECT oid::regprocedure AS name FROM pg_proc
             WHERE pronamespace = 'pg_catalog'::regnamespace AND proname ~ '\(Self.slotFunctions)'
@@ -129,17 +132,26 @@ package enum ServerSetup {
           ' s.client_port,', ' coalesce((kintsugi_client(s.pid)).port, s.client_port) AS client_port,');
         """
 
+    /// A query can have thousands of statements. So its text is searched only once, and a setting keeps the answer.
     private static let rowSecurityWarning = """
-        CREATE FUNCTION pg_catalog.kintsugi_warn_of_bypass() RETURNS event_trigger LANGUAGE plpgsql
-          SET search_path = pg_catalog, pg_temp AS $f$ DECLARE name text; BEGIN
-            IF current_query() !~* 'enable[[:space:]]+row[[:space:]]+level' THEN RETURN; END IF;
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_warn_of_bypass() RETURNS event_trigger LANGUAGE plpgsql
+          SET search_path = pg_catalog, pg_temp AS $f$ DECLARE name text; query text := extract(epoch FROM statement_timestamp());
+          BEGIN
             FOR name IN SELECT DISTINCT object_identity FROM pg_event_trigger_ddl_commands()
-              JOIN pg_class ON classid = 'pg_class'::regclass AND oid = objid WHERE relrowsecurity
+              WHERE classid = 'pg_class'::regclass AND (SELECT relrowsecurity FROM pg_class WHERE oid = objid)
             LOOP
+              IF split_part(current_setting('kintsugi.enables_row_security', true), ' ', 1) IS DISTINCT FROM query THEN
+                PERFORM set_config('kintsugi.enables_row_security',
+                  query || ' ' || (current_query() ~* 'enable[[:space:]]+row[[:space:]]+level'), false);
+              END IF;
+              EXIT WHEN current_setting('kintsugi.enables_row_security') = query || ' false';
               RAISE WARNING 'users with the right "write" bypass the row security of %: give the application the right "connect"',
                 name USING HINT = 'Run `kintsugi user grant USER --space SPACE --can connect`, and GRANT it what it needs.';
             END LOOP;
           END $f$;
+        """
+
+    private static let rowSecurityTrigger = """
         CREATE EVENT TRIGGER kintsugi_warn_of_bypass ON ddl_command_end WHEN TAG IN ('ALTER TABLE')
           EXECUTE FUNCTION kintsugi_warn_of_bypass();
         ALTER EXTENSION plpgsql ADD EVENT TRIGGER kintsugi_warn_of_bypass;

@@ -74,6 +74,8 @@ package struct Surroundings: Equatable, Sendable {
     package var room: [Int: Int] = [:]
     /// Available nodes whose disks take no new copy.
     package var full: [Int] = []
+    /// The nodes that were seen to start again, the latest first.
+    package var restarted: [Int] = []
 
     func zone(of node: Int) -> Zone { self.zones[node] ?? .unnamed }
 

@@ -58,14 +58,19 @@ package struct DiskBudget: Equatable, Sendable {
 
     /// The settings that decide how much WAL and how many temporary files there are, cut down to what the disk has.
     ///
-    /// - Parameter walBytes: what the copy's WAL takes now.
-    package func limits(within settings: [String: String], walBytes: Int = 0) -> [String: String] {
+    /// - Parameters:
+    ///   - walBytes: what the copy's WAL takes now.
+    ///   - awaitsCopy: a copy is away or behind. It is kept as much WAL as there is room for, unless the operator has set that.
+    package func limits(within settings: [String: String], walBytes: Int = 0, awaitsCopy: Bool = false) -> [String:
+        String]
+    {
         let share = self.share(walBytes: walBytes)
         var megabytes: [String: Int] = [:]
         for (name, usual) in Self.wantedMegabytes {
             let wanted = settings[name].flatMap(Self.megabytes) ?? usual
             megabytes[name] = min(share, max(wanted, name == "wal_keep_size" ? 0 : Self.leastWALMegabytes))
         }
+        if awaitsCopy, settings["wal_keep_size"] == nil { megabytes["wal_keep_size"] = share }
         if settings["temp_file_limit"] == nil {
             megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))
         }

@@ -128,15 +128,22 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return report.term == self.term && !report.isDamaged && !self.condition(of: node).isHung
     }
 
+    /// Whether a copy is away, being cloned or catching up. Any other may become the primary that it fetches its WAL from.
+    package func awaitsCopy(available: [Int]) -> Bool {
+        self.holders.contains { !self.isInService($0) || !available.contains($0) }
+    }
+
     package func condition(of node: Int) -> Condition { self.conditions?[node] ?? Condition() }
 
-    /// The standbys that could take over, the best first: by their room, then their slots, and then their replay.
+    /// The standbys that could take over, the best first: by their room, then their slots, and then their replay. Among
+    /// equals it is the one that has restarted last, because a rolling restart has passed that.
     package func successors(in surroundings: Surroundings) -> [Int] {
         let standbys = self.holders.filter {
             $0 != self.primary && self.isInService($0) && surroundings.available.contains($0)
         }
-        func rank(_ node: Int) -> (Int, LSN, Int) {
-            (self.slots(missingAt: node).count, self.replayBacklog(of: node) ?? 0, node)
+        func rank(_ node: Int) -> (Int, LSN, Int, Int) {
+            let recency = surroundings.restarted.firstIndex(of: node) ?? .max
+            return (self.slots(missingAt: node).count, self.replayBacklog(of: node) ?? 0, recency, node)
         }
         let ranked = standbys.sorted { rank($0) < rank($1) }
         return [Room.ample, .tight, .scarce].flatMap { room in ranked.filter { self.condition(of: $0).room == room } }

@@ -29,6 +29,7 @@ package struct PostgresSetting: Sendable {
         guard !isWALSize || DiskBudget.megabytes(value) ?? 0 >= DiskBudget.leastWALMegabytes else {
             throw .refused("\(name) takes a size of at least \(DiskBudget.leastWALMegabytes)MB")
         }
+        if !value.isEmpty { try SessionPolicy.check(name, value) }
         self.name = name
         self.value = value.isEmpty ? nil : value
     }

@@ -7,6 +7,8 @@ package struct Specification: Codable, Equatable, Sendable {
     package static let maxExtensions = 64
     package static let maxSettings = 128
     package static let maxOriginBytes = 256
+    /// It also sorts by code point, but knows only the letters of ASCII.
+    package static let plainLocale = "C"
 
     private var strategyName = Strategy.consensus.name
     /// PostgreSQL's major version.
@@ -21,7 +23,7 @@ package struct Specification: Codable, Equatable, Sendable {
 
     // From version 8 on.
 
-    /// A language tag for ICU. Nil sorts by code point.
+    /// A language tag for ICU, or from version 10 on `plainLocale`. Nil is `C.UTF-8`, which sorts by code point.
     package var locale: String?
     /// Nil takes the version's default.
     package var allowsRoles: Bool?
@@ -71,6 +73,8 @@ package struct Specification: Codable, Equatable, Sendable {
         changed.allowsRoles = change.allowsRoles ?? self.allowsRoles
         if let decodes = change.decodes { changed.decodes = decodes ? true : nil }
         if let locale = change.locale { changed.locale = try Self.languageTag(of: locale) }
+        // Before version 10, that was a name for the default.
+        if self.version != 0, self.locale == nil, changed.locale == Self.plainLocale { changed.locale = nil }
         guard self.version == 0 || changed.locale == self.locale else {
             throw .refused("the locale is fixed when a space is created: create another, and import this one")
         }
@@ -100,7 +104,8 @@ package struct Specification: Codable, Equatable, Sendable {
         guard ["utf-8", "utf8"].contains(encoding.lowercased()), PostgresSetting.isName(tag) else {
             throw .refused("a locale is a language tag such as en-US or de, and its encoding is always UTF-8")
         }
-        return ["C", "POSIX"].contains(tag) ? nil : tag
+        guard ["C", "POSIX"].contains(tag) else { return tag }
+        return name == locale ? Self.plainLocale : nil
     }
 
     private func validate() throws(AdminError) {

@@ -20,8 +20,11 @@ final class ChildProcess {
     private let process: Subprocess
     private var id: pid_t { self.process.id }
 
-    init(_ arguments: [String], input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
-        let environment = ["PATH=/usr/bin:/bin", "LC_ALL=C", "PGOPTIONS=" + AdminSession.options]
+    /// - Parameter logsIn: it is a tool that connects as the node. A server must not get those options, because it would
+    ///   pass them on in its clients' connections to other servers.
+    init(_ arguments: [String], logsIn: Bool, input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
+        var environment = ["PATH=/usr/bin:/bin", "LC_ALL=C"]
+        if logsIn { environment.append("PGOPTIONS=" + AdminSession.options) }
         do {
             self.process = try Subprocess(
                 arguments, environment: environment, descriptors: [input, output, errors ?? output, home],

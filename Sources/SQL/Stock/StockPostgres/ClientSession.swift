@@ -43,6 +43,8 @@ struct ClientSession {
     private let isStream: Bool
 
     init(_ client: RoutedClient, of space: PostgresSpace) {
+        var client = client
+        client.parameters = KeepaliveSettings.withoutClientOptions(client.parameters)
         self.client = client
         self.space = space
         self.isStream = !["0", "false", "off", "no"].contains(client.parameters["replication"] ?? "0")
@@ -145,8 +147,8 @@ struct ClientSession {
         let me = self.space.node.me
         var request = self.space.request(.standby, record)
         request.user = self.client.user
-        let others = record.successors(in: shared.view.surroundings).filter { $0 != me }.shuffled()
-        for node in [me] + others {
+        let others = record.successors(in: shared.view.surroundings).filter { $0 != me }
+        for node in [me] + self.inOrderOfPreference(others) {
             let wire =
                 try? node == me ? self.space.connectToStandby(in: record.term) : self.space.dial(node, request, record)
             guard let wire else { continue }
@@ -155,6 +157,15 @@ struct ClientSession {
             if backend.greeting.last?.kind == "Z" { return backend }
         }
         return nil
+    }
+
+    /// The same for all sessions of one host, because those of `pg_dump --jobs` share a snapshot.
+    private func inOrderOfPreference(_ standbys: [Int]) -> [Int] {
+        let address = ClientAddress.text(of: self.client.connection.socket) ?? ""
+        let hostNumber = address.utf8.prefix { $0 != UInt8(ascii: " ") }.reduce(0) { $0 + Int($1) }
+        let sorted = standbys.sorted()
+        let first = hostNumber % max(1, sorted.count)
+        return Array(sorted[first...] + sorted[..<first])
     }
 
     /// - Parameter isDirect: the connection is to this node's server, so the role is chosen here.

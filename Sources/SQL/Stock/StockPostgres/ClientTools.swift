@@ -41,7 +41,8 @@ struct ClientTools {
         let wire = Wire(socket: ends[0])
         let child = try withExtendedLifetime(Wire(socket: ends[1])) {
             try ChildProcess(
-                ["\(programs.path)/\(tool)", database] + options, input: $0.socket, output: $0.socket, errors: log,
+                ["\(programs.path)/\(tool)", database] + options, logsIn: true, input: $0.socket, output: $0.socket,
+                errors: log,
                 home: home)
         }
         defer { child.signal(SIGKILL) }

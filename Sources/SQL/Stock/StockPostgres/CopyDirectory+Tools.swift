@@ -37,7 +37,7 @@ extension CopyDirectory {
         descriptors.append(try Files.open(self.path + "/tool.input", O_RDONLY))
         descriptors.append(try Files.create(self.path + "/tool.log"))
         let child = try ChildProcess(
-            command, input: descriptors[1], output: descriptors[2], home: descriptors[0])
+            command, logsIn: true, input: descriptors[1], output: descriptors[2], home: descriptors[0])
         defer { child.signal(SIGKILL) }
         var silence = Stagnation<Int>()
         while case let lookAt = Instant.now + .milliseconds(500), !child.wait({ .now < lookAt && keepWaiting() }) {

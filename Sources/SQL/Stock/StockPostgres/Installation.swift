@@ -31,7 +31,7 @@ struct Installation: Sendable {
         defer { for end in ends { close(end) } }
         guard
             let child = try? ChildProcess(
-                [path + "/postgres", "--version"], input: ends[0], output: ends[1], home: ends[0]),
+                [path + "/postgres", "--version"], logsIn: false, input: ends[0], output: ends[1], home: ends[0]),
             child.wait(within(.seconds(10))), child.exitCode == 0
         else { return nil }
         // "postgres (PostgreSQL) 15.8 (Debian 15.8-1)"

@@ -18,8 +18,9 @@ extension LocalServer {
     func initialize(_ keepWaiting: @escaping KeepWaiting) throws {
         if let origin = self.specification.origin { return try self.install(origin, keepWaiting) }
         let database = quoted(self.space.name)
-        let collation = self.specification.locale.map {
-            "TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE \(literal($0))"
+        let collation = self.specification.locale.map { locale in
+            let option = locale == Specification.plainLocale ? "LOCALE" : "LOCALE_PROVIDER icu ICU_LOCALE"
+            return "TEMPLATE template0 \(option) \(literal(locale))"
         }
         try self.replaceData(keepWaiting) {
             try self.run("initdb", ["-D", Self.newData] + CopyDirectory.initialOptions, keepWaiting)
@@ -29,7 +30,6 @@ extension LocalServer {
                 REVOKE EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea FROM PUBLIC
                 GRANT EXECUTE ON FUNCTION lo_creat, lo_create, lo_from_bytea TO \(Role.owner)
                 CREATE DATABASE \(database) OWNER \(Role.owner) STRATEGY file_copy \(collation ?? "")
-                REVOKE TEMPORARY ON DATABASE \(database) FROM PUBLIC
 
                 """
             let arguments = ["--single", "-D", Self.newData, "-c", "exit_on_error=on"]

@@ -9,6 +9,10 @@ import Replication
 
 /// This node's copy of a space, and the PostgreSQL server on it. Only on its `Agent`'s thread.
 final class LocalServer {
+    /// For so long after all copies seem to be in service, their WAL is still kept. A node that has just restarted has not
+    /// replaced its old report yet.
+    private static let walAfterglow = Nanoseconds.seconds(10)
+
     let space: PostgresSpace
     var directory: CopyDirectory { self.space.directory }
     var specification: Specification {
@@ -28,6 +32,7 @@ final class LocalServer {
     private var crashLoop = CrashLoop()
     /// From the `DiskBudget`, as they stand in the file.
     private var limits: [String: String] = [:]
+    private var keepsWALUntil = Instant.now
 
     init(_ space: PostgresSpace, _ specification: Specification, _ installations: [Installation]) {
         self.space = space
@@ -130,7 +135,10 @@ final class LocalServer {
     private func measureLimits() -> [String: String] {
         let budget = self.directory.budget
         let walBytes = self.directory.walBytes
-        var limits = budget.limits(within: self.specification.settings, walBytes: walBytes)
+        let awaitsCopy = self.space.shared.quietly { $0.record.awaitsCopy(available: $0.view.surroundings.available) }
+        if awaitsCopy { self.keepsWALUntil = .now + Self.walAfterglow }
+        var limits = budget.limits(
+            within: self.specification.settings, walBytes: walBytes, awaitsCopy: .now < self.keepsWALUntil)
         guard self.specification.syncsSlots else { return limits }
         limits[Specification.slotLimit] =
             "\(budget.slotLimit(within: self.specification.settings, walBytes: walBytes))MB"
@@ -156,7 +164,7 @@ final class LocalServer {
         defer { close(log) }
         let offset = Files.size(log)
         let arguments = [program] + Self.serverArguments + ["-c", "cluster_name=\(self.space.name)"]
-        let process = try ChildProcess(arguments, input: log, output: log, home: home)
+        let process = try ChildProcess(arguments, logsIn: false, input: log, output: log, home: home)
         self.runs += 1
         self.running = ServerRun(self.runs, of: self.space, process, logOffset: offset)
         if let uplink { self.running?.follow(uplink) }

@@ -22,19 +22,17 @@ struct ClusterOutlook: Equatable {
     var knowsRoles = false
     var knowsOperators = false
     var knowsFacts = false
+    var knowsVersion10 = false
     /// The space's `max-disk`.
     var diskQuota: Int?
 }
 
 /// The service on the core loop: it tells the spaces' threads what the core knows, and deposes a primary whose node has failed.
 final class RunningPostgres {
-    /// A failover ends all sessions, so a node whose process may be alive gets some time beyond the suspicion. Lost packets can
-    /// stall a connection for several retransmissions, but hardly take all heartbeats.
-    private static let grace = (silent: Nanoseconds.milliseconds(100), beating: Nanoseconds.milliseconds(400))
     /// An idle node ticks only every 40 ms. After a sign that the primary is lost, it looks more often for a while.
     private static let closeWatch = (length: Nanoseconds.milliseconds(200), interval: TimeAmount.milliseconds(3))
-    private static let lostAfter = Nanoseconds.seconds(3)
-    private static let handOverTimeout = Nanoseconds.seconds(5)
+    /// Besides the time that open transactions get.
+    private static let handOverTimeout = Nanoseconds.seconds(4)
 
     let host: ServiceHost
     let node: NodeLink
@@ -46,9 +44,7 @@ final class RunningPostgres {
     }
     /// The spaces that had a directory at the start. They may have been dropped while the node was down.
     private var stored: [GroupID]
-    private var absentSince: [NodeID: Instant] = [:]
-    /// Of the absent nodes whose heartbeats are missing.
-    private var silentSince: [NodeID: Instant] = [:]
+    private var attendance = Attendance()
     private var closelyWatchedUntil: [GroupID: Instant] = [:]
     /// Of each space's latest `CommitGate`.
     private var bells: [GroupID: (term: Int, bell: Bell)] = [:]
@@ -132,13 +128,13 @@ final class RunningPostgres {
         let (topology, known) = (self.host.topology(of: space.group), space.shared.value)
         // A state that is being rebuilt goes back in time, which a fenced copy must not see.
         let record = machine.record.revision > known.record.revision ? machine.record : known.record
-        let view = self.outlook(topology, for: space.group)
+        let view = self.outlook(topology, for: space.group, record)
         if record.revision != known.record.revision || view != known.view {
             space.shared.change { ($0.record, $0.view) = (record, view) }
             space.attention.raise()
             self.node.onCoreLoop { $0.supervise(space) }
         }
-        if let since = self.absentSince[NodeID(UInt32(clamping: record.primary))], .now - since < Self.grace.silent {
+        if let absence = self.attendance.absence(of: record.primary, now: .now), absence < Attendance.grace.silent {
             self.watchClosely(space)
         }
         // Only the leader judges, because it reaches a majority. Two nodes with a broken link would depose each other in turn.
@@ -195,34 +191,33 @@ final class RunningPostgres {
         return triage.next(record, in: view.surroundings, mayDiagnose: view.knowsSickness)
     }
 
-    private func outlook(_ topology: Topology, for group: GroupID) -> ClusterOutlook {
+    private func outlook(_ topology: Topology, for group: GroupID, _ record: FailoverRecord) -> ClusterOutlook {
         var view = ClusterOutlook(isCutOff: topology.isCutOff, isDiskWell: self.host.isDiskWell)
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
         view.knowsOperators = self.host.hasAgreed(on: .postgresOperators)
         view.knowsFacts = self.host.hasAgreed(on: .ledgerFacts)
+        view.knowsVersion10 = self.host.hasAgreed(on: .installs)
         view.knowsRoles = self.host.hasAgreed(on: .postgresRoles)
         view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)
         for node in topology.nodes {
-            self.absentSince[node.id] = node.isAvailable ? nil : self.absentSince[node.id] ?? now
-            let (number, absence) = (Int(node.id.rawValue), now - (self.absentSince[node.id] ?? now))
-            let isInGrace = !node.isAvailable && absence < Self.grace.beating
-            let isSilent = isInGrace && self.host.peers.contains { $0.node == node.id && !$0.isUp }
-            self.silentSince[node.id] = isSilent ? self.silentSince[node.id] ?? now : nil
-            let silence = now - (self.silentSince[node.id] ?? now)
-            if node.isConnected, absence < Self.grace.beating, silence < Self.grace.silent {
-                view.surroundings.available.append(number)
+            let number = Int(node.id.rawValue)
+            self.attendance.note(self.sighting(of: node), of: number, now: now)
+            switch self.attendance.verdict(on: number, patience: self.patience(with: node, record), now: now) {
+            case .available: view.surroundings.available.append(number)
+            case .absent: break
+            case .lost: view.lost.append(number)
             }
             if node.isAvailable, !self.host.takesWrites(node.id, for: .contents) {
                 view.surroundings.full.append(number)
             }
-            if absence >= Self.lostAfter { view.lost.append(number) }
             if !node.isDrained,
                 node.hasCopy || voters.contains(node.id) || self.spaces[group]?.record.keeps(number) == true
             {
                 view.surroundings.eligible.append(number)
             }
         }
+        view.surroundings.restarted = self.attendance.restarted
         for (node, site) in self.host.sites {
             let number = Int(node.rawValue)
             view.surroundings.zones[number] = site.zone
@@ -233,6 +228,23 @@ final class RunningPostgres {
         let first = Int(group.rawValue >> 32 + 1) % max(1, eligible.count)
         view.surroundings.eligible = Array(eligible[first...] + eligible[..<first])
         return view
+    }
+
+    private func sighting(of node: Topology.Node) -> Attendance.Sighting {
+        var sighting = Attendance.Sighting()
+        sighting.isAvailable = node.isAvailable
+        sighting.isConnected = node.isConnected
+        sighting.hasHeartbeats = !node.isSuspected
+        sighting.isGone = node.isGone
+        sighting.run = UInt64(node.run)
+        return sighting
+    }
+
+    /// The core suspects a node only after the nodes' own `failover-after`, which therefore counts toward the space's.
+    private func patience(with node: Topology.Node, _ record: FailoverRecord) -> Nanoseconds {
+        guard !node.isAvailable, Int(node.id.rawValue) == record.primary, record.phase == .serving else { return 0 }
+        let waited = Nanoseconds.milliseconds(UInt64(self.node.context.configuration.failoverAfterMilliseconds))
+        return max(record.sessionPolicy.failoverAfter, waited) - waited
     }
 
     private func supervise(_ space: PostgresSpace) {
@@ -277,7 +289,8 @@ final class RunningPostgres {
     // MARK: Stopping
 
     func prepareToStop(_ done: @escaping () -> Void) {
-        self.stopping = (self.stopping?.deadline ?? .now + Self.handOverTimeout, done)
+        let wait = self.spaces.values.map(\.record.sessionPolicy.handoverWait).max() ?? 0
+        self.stopping = (self.stopping?.deadline ?? .now + wait + Self.handOverTimeout, done)
         for space in self.spaces.values {
             space.shared.change { $0.isStopping = true }
             space.attention.raise()

@@ -66,6 +66,9 @@ struct SpaceChange {
             throw AdminError.refused("too few nodes have the major version of PostgreSQL that wrote its files")
         }
         specification.version = version
+        if specification.locale == Specification.plainLocale, !self.space.shared.value.view.knowsVersion10 {
+            specification.locale = nil
+        }
         let holders = record.placement(of: specification, in: surroundings)
         guard wanted >= specification.needed(of: specification.copies),
             let founder = present.first(where: holders.contains)
@@ -126,6 +129,7 @@ struct SpaceChange {
 
     /// ICU takes any language, and sorts an unknown one like none.
     private func checkLocale(_ locale: String) throws {
+        guard locale != Specification.plainLocale else { return }
         let collation = literal((locale.fields("-").first ?? "").lowercased() + "-x-icu")
         guard try self.ask("SELECT 1 FROM pg_collation WHERE collname = \(collation)").isEmpty else { return }
         throw AdminError.refused("PostgreSQL does not know the locale '\(locale)': give a tag such as en-US")

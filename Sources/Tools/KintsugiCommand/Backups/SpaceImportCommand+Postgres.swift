@@ -55,7 +55,7 @@ extension SpaceCommand.Import {
     private static func expect(locale: String, in space: SpaceInfo) throws {
         let own = space.postgres?.locale ?? "C"
         guard own.lowercased() != locale.lowercased() else { return }
-        let wanted = locale.escapedForTerminal()
+        let wanted = locale == "C" ? "C.UTF-8" : locale.escapedForTerminal()
         throw CommandFailure(
             code: 1,
             message: "The database has the locale \(wanted) and the space has \(own), so text would sort differently. "

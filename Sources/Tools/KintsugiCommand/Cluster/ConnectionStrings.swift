@@ -68,11 +68,28 @@ struct ConnectionStrings {
             "REDIS_OPTIONS", options.joined(separator: "&"),
             "For redis-py, append ?$REDIS_OPTIONS to a URL. Add a socket_timeout above your longest blocking command: the default is 5 s, or none before redis-py 8."
         )
+        self.add(
+            "CELERY_OPTIONS", self.celeryOptions,
+            "Celery refuses those in a URL. Use app.conf.update(json.loads(os.environ[\"CELERY_OPTIONS\"])).")
         guard let service, !sentinels.isEmpty else { return }
         self.add(
             "REDIS_SENTINELS", sentinels.map(\.text).joined(separator: ","),
             "These survive a node's failure: a Sentinel client changes nodes by itself.")
         self.add("REDIS_SENTINEL_NAME", service)
+    }
+
+    /// As JSON, for both the broker and the result backend.
+    private var celeryOptions: String {
+        var settings = [
+            #""broker_transport_options":{"socket_connect_timeout":1,"socket_keepalive":true,"health_check_interval":3}"#,
+            #""redis_socket_connect_timeout":1,"redis_socket_keepalive":true,"redis_backend_health_check_interval":3"#,
+        ]
+        if let authority {
+            let file = String(decoding: AdminJSON.encode(authority), as: UTF8.self)
+            let tls = #"{"ssl_cert_reqs":"required","ssl_ca_certs":\#(file)}"#
+            settings += [#""broker_use_ssl":\#(tls)"#, #""redis_backend_use_ssl":\#(tls)"#]
+        }
+        return "{\(settings.joined(separator: ","))}"
     }
 
     mutating func addDatabase(_ name: String, at nodes: [HostPort]) {

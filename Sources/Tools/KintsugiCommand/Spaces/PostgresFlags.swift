@@ -19,7 +19,7 @@ struct PostgresFlags: ParsableArguments {
     var dropExtensions: String?
     @Option(
         help:
-            "For a new space of kind postgres: the language by which text sorts, such as en-US. Default: by code point."
+            "For a new space of kind postgres: the language by which text sorts, such as en-US, or C. Default: C.UTF-8, by code point."
     )
     var locale: String?
     @Flag(
