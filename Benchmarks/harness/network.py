@@ -78,6 +78,18 @@ def isolate(folder: Path) -> None:
     run("mount", "-t", "proc", "proc", "/proc")
 
 
+@contextlib.contextmanager
+def own_network() -> Iterator[None]:
+    """This thread and its children have a loopback of their own, with an Ethernet's packet size."""
+    with Path("/proc/thread-self/ns/net").open() as usual:
+        _call_libc("unshare", CLONE_NEWNET)
+        try:
+            run("ip", "link", "set", "lo", "up", "mtu", 1500)
+            yield
+        finally:
+            _call_libc("setns", usual.fileno(), CLONE_NEWNET)
+
+
 def _make_network() -> None:
     Path("/run/netns").mkdir(exist_ok=True)
     run("mount", "-t", "tmpfs", "none", "/run/netns")

@@ -20,6 +20,7 @@ from typing import Self
 from harness.nodes import eventually
 
 SEGMENT_BYTES = 4 << 20
+THROTTLE = Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 EXT4_IOC_SHUTDOWN = 0x8004587D
 EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
@@ -123,6 +124,16 @@ class Disk:
                 time.sleep(delay)
 
         return _repeating(hold_writes, pause=0.05)
+
+    @contextlib.contextmanager
+    def throttled(self, bytes_per_second: int) -> Iterator[None]:
+        """Writes get through steadily, at this rate. Needs `THROTTLE`."""
+        device = self.path.stat().st_dev
+        THROTTLE.write_text(f"{os.major(device)}:{os.minor(device)} {bytes_per_second}")
+        try:
+            yield
+        finally:
+            THROTTLE.write_text(f"{os.major(device)}:{os.minor(device)} 0")
 
     @contextlib.contextmanager
     def kept_full(self) -> Iterator[None]:

@@ -1,5 +1,6 @@
 """What `init`, `setup` and `connect` give an application, so that it survives a node."""
 
+import json
 import os
 import re
 import signal
@@ -119,6 +120,7 @@ def test_connect_says_what_survives(cluster):
 
     assert re.search("does not survive.*\nexport REDIS_URL=", cluster.say("connect", "default"))
     assert "socket_timeout" not in variables("default")["REDIS_OPTIONS"]
+    assert json.loads(variables("default")["CELERY_OPTIONS"])["broker_use_ssl"]["ssl_cert_reqs"] == "required"
     database = variables("orders")
     assert urllib.parse.urlsplit(database["DATABASE_URL"]).port is None
     eventually("Rails", lambda: printed(["ruby", "-ractive_record", "-e", RAILS], **database) == "42")

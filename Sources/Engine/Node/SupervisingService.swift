@@ -2,8 +2,10 @@ package import AdminAPI
 package import Archiving
 package import Catalog
 import Formats
+import Journal
 package import NodeCore
 package import Replication
+import Synchronization
 
 /// The service of spaces whose data another program keeps. It has their strategy, copies and primary in its own state machine,
 /// so the node passes requests about them on. Their groups run `consensus` on every node.
@@ -50,6 +52,17 @@ extension Runtime {
 
 extension ServiceHost {
     package var directory: any SpaceDirectory { self.node }
+
+    /// The disk is busy for the supervised program, and transfers at a sound rate. So the journal's sync under way is not
+    /// stuck, and its age begins again.
+    package func excuseSync() {
+        let began = self.node.journal.oldestUnfinishedSync.load(ordering: .relaxed)
+        guard began > 0 else { return }
+        _ = self.node.journal.oldestUnfinishedSync.compareExchange(
+            expected: began, desired: Clock.now.nanoseconds, ordering: .relaxed)
+    }
+
+    package var reachesMajority: Bool { self.node.core.reachesMajority }
     /// Without spares.
     package var voters: [NodeID] { self.node.core.nodes.map(\.node) }
 

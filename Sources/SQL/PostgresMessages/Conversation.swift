@@ -14,11 +14,17 @@ package struct Conversation: Sendable {
     package private(set) var isInTransaction = false
     package private(set) var hasFailed = false
     package private(set) var endsWithError = false
+    /// The server waits for the data of `COPY FROM`.
+    package private(set) var isCopyingIn = false
+    /// Counts the server's `ParseComplete`.
+    package private(set) var completedParses = 0
 
     package init() {}
 
     /// Nothing is under way that could commit.
     package var isIdle: Bool { self.unanswered == 0 && !self.isUnsynced }
+    /// The client's last request is whole, so the server will answer it without further bytes.
+    package var isBetweenRequests: Bool { self.requests.isBetweenMessages && !self.isUnsynced }
     /// The router can add a message of its own.
     package var isBetweenReplies: Bool { self.replies.isBetweenMessages }
 
@@ -66,6 +72,8 @@ package struct Conversation: Sendable {
     }
 
     private mutating func countReply(_ kind: Unicode.Scalar) {
+        if kind == "1" { self.completedParses += 1 }
+        if kind == "G" || kind == "Z" { self.isCopyingIn = kind == "G" }
         switch kind {
         case "Z":
             if self.hasReplied { self.unanswered = max(0, self.unanswered - 1) }

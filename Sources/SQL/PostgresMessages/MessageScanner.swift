@@ -45,7 +45,7 @@ package struct MessageScanner: Sendable {
     }
 
     /// The header must be complete.
-    static func bodyBytes(ofMessageAt at: Int, in bytes: [UInt8]) throws(Malformed) -> Int {
+    package static func bodyBytes(ofMessageAt at: Int, in bytes: [UInt8]) throws(Malformed) -> Int {
         let length = Int(bytes[at + 1]) << 24 | Int(bytes[at + 2]) << 16 | Int(bytes[at + 3]) << 8 | Int(bytes[at + 4])
         guard length >= 4 else { throw Malformed() }
         return length - 4
@@ -57,12 +57,14 @@ extension ArraySlice<UInt8> {
     package var bigEndian: UInt64 { self.reduce(0) { $0 << 8 | UInt64($1) } }
 
     /// Of a `DataRow`'s body. NULL is empty.
-    package var columns: [String] {
+    package var columns: [String] { self.rawColumns.map { String(decoding: $0, as: UTF8.self) } }
+
+    package var rawColumns: [ArraySlice<UInt8>] {
         var rest = self.dropFirst(2)
-        var columns: [String] = []
+        var columns: [ArraySlice<UInt8>] = []
         while rest.count >= 4 {
             let length = Swift.max(0, Int(Int32(truncatingIfNeeded: rest.prefix(4).bigEndian)))
-            columns.append(String(decoding: rest.dropFirst(4).prefix(length), as: UTF8.self))
+            columns.append(rest.dropFirst(4).prefix(length))
             rest = rest.dropFirst(4 + length)
         }
         return columns

@@ -1,7 +1,7 @@
 import PostgresMessages
 
 /// A whole message of PostgreSQL's protocol, of the few that the node itself reads or writes.
-package struct PostgresMessage {
+package struct PostgresMessage: Sendable {
     package var kind: Unicode.Scalar
     package var body: [UInt8]
 

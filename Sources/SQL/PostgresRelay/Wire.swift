@@ -77,6 +77,9 @@ package final class Wire {
         swap(&bytes, &self.unread)
     }
 
+    /// The next `receive` gives these again.
+    package func putBack(_ bytes: ArraySlice<UInt8>) { self.unread.insert(contentsOf: bytes, at: 0) }
+
     /// What the socket does not take stays for `flush`.
     package func send(_ bytes: [UInt8]) throws {
         try bytes.withUnsafeBytes { plain in
@@ -138,6 +141,11 @@ package final class Wire {
         }
         defer { self.unread.removeFirst(count) }
         return Array(self.unread[..<count])
+    }
+
+    /// Returns when there is something to read, or the wait is given up.
+    package func awaitInput(_ keepWaiting: KeepWaiting) {
+        if !self.hasUnread { try? self.wait(for: POLLIN, keepWaiting) }
     }
 
     package func write(_ bytes: [UInt8], _ keepWaiting: KeepWaiting) throws {

@@ -37,6 +37,7 @@ package struct Attendance: Sendable {
     /// The nodes that were seen to start again, the latest first.
     package private(set) var restarted: [Int] = []
     private var nodes: [Int: Node] = [:]
+    private var minorityAt: Instant?
 
     package init() {}
 
@@ -49,6 +50,14 @@ package struct Attendance: Sendable {
         node.absentSince = sighting.isAvailable ? nil : node.absentSince ?? now
         node.silentSince = sighting.isAvailable || sighting.hasHeartbeats ? nil : node.silentSince ?? now
         self.nodes[number] = node
+    }
+
+    /// This node reaches no majority, so it may itself be the cause of the others' absence.
+    package mutating func noteMinority(now: Instant) { self.minorityAt = now }
+
+    /// Whether that node is gone, or has had so long to answer since this one has reached a majority again.
+    package func hasHadTime(_ number: Int, patience: Nanoseconds, now: Instant) -> Bool {
+        self.nodes[number]?.sighting.isGone == true || self.minorityAt.map { now - $0 >= patience } ?? true
     }
 
     package func absence(of number: Int, now: Instant) -> Nanoseconds? {

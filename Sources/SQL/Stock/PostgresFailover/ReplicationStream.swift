@@ -16,6 +16,9 @@ package struct ReplicationStream: Sendable {
     /// How often the standby has asked for WAL, and has reported its status.
     package private(set) var requests = 0
     package private(set) var statuses = 0
+    /// How many of those were a `diskNotice`.
+    package private(set) var diskNotices = 0
+    private var isStreaming = false
     private let ownTimeline: [UInt8]
     private var fromStandby = MessageScanner()
     private var fromPrimary = MessageScanner()
@@ -37,10 +40,21 @@ package struct ReplicationStream: Sendable {
         return self.latestEnd.map { $0 - min($0, status.flushed) < Self.maxLag } ?? self.hasCaughtUp
     }
 
+    /// What the standby's node sends while the standby waits for its disk: the last status again, with the time 0. Nil if no
+    /// message can be put in now.
+    package var diskNotice: [UInt8]? {
+        guard let status, self.isStreaming, self.fromStandby.isBetweenMessages else { return nil }
+        let fields = [status.flushed, status.flushed, status.replayed, 0]
+        let bytes = fields.flatMap { field in withUnsafeBytes(of: field.bigEndian) { Array($0) } }
+        let asksForReply: UInt8 = 0
+        return MessageEditor.message("d", [UInt8(ascii: "r")] + bytes + [asksForReply])
+    }
+
     /// Takes what follows the startup packet.
     package mutating func standbySent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
         var scanner = self.fromStandby
         try scanner.scan(bytes) { kind, body in
+            self.isStreaming = kind == "d"
             if kind == "Q" {
                 self.isIdentifying = body.starts(with: "IDENTIFY_SYSTEM".utf8)
                 self.isOnTimeline = body.suffix(self.ownTimeline.count).elementsEqual(self.ownTimeline)
@@ -52,6 +66,7 @@ package struct ReplicationStream: Sendable {
             self.status = Status(
                 flushed: body.dropFirst(9).prefix(8).bigEndian, replayed: body.dropFirst(17).prefix(8).bigEndian)
             self.statuses += 1
+            if body.count >= 33, body.dropFirst(25).prefix(8).bigEndian == 0 { self.diskNotices += 1 }
         }
         self.fromStandby = scanner
     }

@@ -30,9 +30,12 @@ package struct Triage: Sendable {
 
     package init(node: Int) { self.me = node }
 
-    /// - Parameter probes: counts the successful ones.
-    package mutating func observe(probes: Int, room: Room, now: Instant) {
-        self.condition = Condition(room: room, isHung: self.probes.note(probes, now: now) >= Self.hangTimeout)
+    /// - Parameters:
+    ///   - probes: counts the successful ones.
+    ///   - workTime: of the `DiskWait`, if there is one.
+    package mutating func observe(probes: Int, room: Room, now: Instant, workTime: Instant? = nil) {
+        let silence = self.probes.note(probes, now: workTime ?? now)
+        self.condition = Condition(room: room, isHung: silence >= Self.hangTimeout)
         self.hasLastingScarcity = self.room.note(room, now: now) >= Self.scarcityDelay && room == .scarce
     }
 

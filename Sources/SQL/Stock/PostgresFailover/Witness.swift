@@ -64,7 +64,8 @@ struct Witness: Sendable {
         statement.end = end
         statement.testimony = testimony
         statement.sentAt = now
-        let awaited = now - statement.began < Self.courtesy ? self.expected(record, surroundings) : []
+        var awaited = now - statement.began < Self.courtesy ? self.expected(record, surroundings) : []
+        if record.needsLastPrimary, recovering.contains(record.primary) { awaited.append(record.primary) }
         return .fenced(term: record.term, node: self.me, end: end, awaited: awaited, testimony: testimony)
     }
 
@@ -92,5 +93,14 @@ struct Witness: Sendable {
             let patience = record.condition(of: node).isHung ? Self.patienceWithHung : Self.patience
             return statement.replays[node, default: Stagnation()].note(steps, now: now) < patience
         }
+    }
+}
+
+extension FailoverRecord {
+    /// After a failover, no commit is possible without the last primary's copy. Waiting for its replay then costs nothing, while
+    /// passing it over can cost a rewind or a clone.
+    fileprivate var needsLastPrimary: Bool {
+        guard let specification, self.successor == nil, self.holders.contains(self.primary) else { return false }
+        return specification.needed(of: self.holders.count) == self.holders.count
     }
 }

@@ -26,7 +26,7 @@ final class AdminSession {
         let parameters = [
             "user": Role.superuser, "database": database, "options": Self.options, "replication": "\(isReplication)",
         ]
-        _ = try self.exchange(PostgresMessage.startup(parameters), keepWaiting)
+        try self.exchange(PostgresMessage.startup(parameters), keepWaiting) { _ in }
     }
 
     /// In the space's own database, where the owner's functions and operators must not be found.
@@ -44,9 +44,13 @@ final class AdminSession {
     }
 
     func rows(of sql: String, _ keepWaiting: KeepWaiting = within(AdminSession.timeout)) throws -> [[String]] {
-        try self.exchange(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes, keepWaiting).map {
-            $0.body[...].columns
-        }
+        var rows: [[String]] = []
+        try self.forEachRow(of: sql, keepWaiting) { rows.append($0) }
+        return rows
+    }
+
+    func forEachRow(of sql: String, _ keepWaiting: KeepWaiting, _ take: ([String]) -> Void) throws {
+        try self.exchange(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes, keepWaiting, take)
     }
 
     /// Does not wait for the result, so the session is unusable afterwards.
@@ -54,18 +58,17 @@ final class AdminSession {
         try self.wire.send(PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql])).bytes)
     }
 
-    private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting) throws -> [PostgresMessage] {
+    private func exchange(_ request: [UInt8], _ keepWaiting: KeepWaiting, _ takeRow: ([String]) -> Void) throws {
         try self.wire.write(request, keepWaiting)
-        var results: [PostgresMessage] = []
         while true {
             let message = try self.wire.readMessage(keepWaiting)
             switch message.kind {
-            case "D": results.append(message)
+            case "D": takeRow(message.body[...].columns)
             case "E":
                 // Up to `ReadyForQuery`, unless the error has ended the session.
                 while let next = try? self.wire.readMessage(keepWaiting), next.kind != "Z" {}
                 throw message.failure
-            case "Z": return results
+            case "Z": return
             default: break
             }
         }

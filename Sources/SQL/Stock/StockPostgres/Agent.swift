@@ -62,6 +62,7 @@ final class Agent {
         while self.space.attention.wait(atMost: 0) {}
         let shared = self.space.shared.value
         let record = shared.record
+        if record.successor != nil { self.space.handovers.announceHandover() }
         guard let specification = record.specification else { return self.rest() }
         let server = self.server ?? LocalServer(self.space, specification, self.installations)
         self.server = server
@@ -77,7 +78,7 @@ final class Agent {
         needs.repair = wantsClone && (record.primary == self.me || .now >= self.due.repair)
         needs.restart = server.running?.needsRestart ?? false
         needs.relief = shared.isStopping
-        needs.soundDisk = !shared.view.isDiskWell
+        needs.soundDisk = shared.needsSoundDisk
         needs.roomForClone = self.budget.roomForClone(of: record.primaryBytes, replacing: self.ownBytes)
         needs.keptVersion = record.upgrade == nil ? nil : self.space.directory.version(of: CopyDirectory.kept)
         needs.convertedFor = self.convertedFor
@@ -105,7 +106,7 @@ final class Agent {
             if let command = server.gate?.next(record, in: shared.view.surroundings) { return self.propose(command) }
             self.rest()
         case .propose(.handOver(_, let successor))
-        where successor != self.me && shared.view.isDiskWell && !self.reporter.isDamaged:
+        where successor != self.me && !shared.needsSoundDisk && !self.reporter.isDamaged:
             PlannedHandover(space: self.space, record: record, successor: successor, isNamed: false).begin()
             try self.take(.lead, server, copy, shared)
         case .propose(let command):

@@ -18,7 +18,7 @@ final class ChildProcess {
     static let home = "/proc/self/fd/3"
 
     private let process: Subprocess
-    private var id: pid_t { self.process.id }
+    var id: pid_t { self.process.id }
 
     /// - Parameter logsIn: it is a tool that connects as the node. A server must not get those options, because it would
     ///   pass them on in its clients' connections to other servers.
@@ -71,9 +71,10 @@ final class ChildProcess {
         return (switches + times).compactMap { Int($0) }.reduce(0, &+)
     }
 
-    private var children: [pid_t]? {
-        guard self.isRunning else { return [] }
-        return Self.text(of: self.id, "task/\(self.id)/children")?.fields(" ").compactMap { pid_t($0) }
+    private var children: [pid_t]? { self.isRunning ? Self.children(of: self.id) : [] }
+
+    static func children(of process: pid_t) -> [pid_t]? {
+        Self.text(of: process, "task/\(process)/children")?.fields(" ").compactMap { pid_t($0) }
     }
 
     static func text(of process: pid_t, _ file: String) -> String? {

@@ -7,12 +7,10 @@ import Node
 import Platform
 import PostgresAccess
 import PostgresFailover
-import PostgresMessages
 import PostgresRelay
 import Replication
-import Telemetry
 
-/// One client's session at the node that it has connected to: it finds a server, and relays until that is no longer the right one.
+/// One client's session at the node that it has connected to: it finds a server, for the `SessionConduit` to relay to.
 struct ClientSession {
     struct Backend {
         var wire: Wire
@@ -20,13 +18,15 @@ struct ClientSession {
         /// Whose server it is.
         var node: Int
         /// If this node has to hold the replies.
-        var gate: CommitGate?
+        var seat: CommitGate.Seat?
         /// Up to `ReadyForQuery`, or an error.
         var greeting: [PostgresMessage] = []
         /// If the server is this node's.
         var address: ClientAddress?
 
         var isStandby: Bool { self.node != self.record.primary }
+        /// Its `BackendKeyData`. Nil if the login has failed.
+        var key: [UInt8]? { self.greeting.last?.kind == "Z" ? self.greeting.first { $0.kind == "K" }?.body : nil }
     }
 
     static var noPrimary: PostgresMessage {
@@ -38,9 +38,9 @@ struct ClientSession {
     /// For how long a new client waits for a primary.
     private static let timeout = Nanoseconds.seconds(30)
 
-    private let client: RoutedClient
-    private let space: PostgresSpace
-    private let isStream: Bool
+    let client: RoutedClient
+    let space: PostgresSpace
+    let isStream: Bool
 
     init(_ client: RoutedClient, of space: PostgresSpace) {
         var client = client
@@ -72,13 +72,14 @@ struct ClientSession {
 
     // MARK: Finding a server
 
-    func awaitServer() -> Backend? {
+    /// A node that is cut off can still have a standby.
+    func awaitServer() -> Backend? { self.standby() ?? self.awaitPrimary() }
+
+    func awaitPrimary() -> Backend? {
         let arrival = Instant.now
         let keepWaiting = within(Self.timeout) {
             self.client.isWelcome() && self.space.shared.quietly { !$0.isEnded && !$0.view.isCutOff }
         }
-        // A node that is cut off can still have a standby.
-        if let backend = self.standby() { return backend }
         while keepWaiting() {
             let record = self.space.shared.wait(atMost: .milliseconds(100)) {
                 $0.record.phase == .serving && $0.record.successor == nil ? $0.record : nil
@@ -101,7 +102,7 @@ struct ClientSession {
     }
 
     /// The meter counts it as far as it has met an outage. A session can break just before the node knows of that.
-    private func measure(since arrival: Instant, hasFailed: Bool, isAfterPause: Bool = false) {
+    func measure(since arrival: Instant, hasFailed: Bool, isAfterPause: Bool = false) {
         let end = Instant.now
         guard !self.isStream, hasFailed || isAfterPause || end - arrival >= ServiceMeter.slightWait else { return }
         self.space.node.context.loop.scheduleTask(in: .milliseconds(hasFailed ? 300 : 0)) {
@@ -133,7 +134,7 @@ struct ClientSession {
         let gate = isDirect ? self.space.gate(of: record.term) : nil
         guard !isDirect || gate != nil else { return nil }
         let wire = try self.space.connect(self.isStream ? .changes : .session, record, as: self.client.user)
-        var backend = Backend(wire: wire, record: record, node: record.primary, gate: gate)
+        var backend = Backend(wire: wire, record: record, node: record.primary, seat: gate.map(CommitGate.Seat.init))
         try self.greet(&backend, isDirect: isDirect, keepWaiting)
         try gate?.hold(for: .visible)
         return backend
@@ -184,65 +185,5 @@ struct ClientSession {
         let login = try ServerLogin(parameters, at: backend.wire, of: self.space, keepWaiting)
         backend.greeting = login.greeting
         backend.address = login.address
-    }
-
-    // MARK: Relaying
-
-    /// Returns the last message for the client.
-    func converse(_ wire: Wire, with backend: Backend) -> PostgresMessage? {
-        var conversation = Conversation()
-        var arrival = Instant.now
-        var previous = arrival
-        // A stream is one endless request.
-        let monitor = self.isStream ? nil : self.space.node.context.configuration.monitor
-        let source = RequestSource(.postgres, space: self.space.name)
-        var presence = ClientPresence(self.client, greeting: backend.greeting)
-        let isWanted = {
-            guard self.client.hasRights(), !presence.isOver(server: backend.wire, now: .now) else { return false }
-            let isBusy = !self.isStream && (!conversation.isIdle || conversation.isInTransaction)
-            return self.space.shared.quietly { self.isRight(backend, $0, isBusy: isBusy) }
-        }
-        var relay = Relay(client: wire, server: backend.wire, isWanted: isWanted)
-        relay.onRequest = { bytes in
-            try presence.clientSent(bytes)
-            if conversation.isIdle { previous = exchange(&arrival, with: .now) }
-            try conversation.clientSent(bytes)
-        }
-        relay.onReply = { bytes in
-            let wasIdle = conversation.isIdle
-            try conversation.serverSent(bytes)
-            guard conversation.isIdle, !wasIdle else { return }
-            monitor?.record(source, since: arrival.nanoseconds, hasFailed: conversation.hasFailed)
-            // The pause may have been this node's, with the request waiting in its socket.
-            let isAfterPause = arrival - previous >= ServiceInterruption.threshold / 2
-            if !backend.isStandby { self.measure(since: arrival, hasFailed: false, isAfterPause: isAfterPause) }
-        }
-        if let gate = backend.gate { gate.run(relay) } else { relay.run() }
-        if !conversation.isIdle {
-            monitor?.record(source, since: arrival.nanoseconds, hasFailed: true)
-            self.measure(since: arrival, hasFailed: true)
-        } else if withUnsafeTemporaryAllocation(
-            byteCount: 1, alignment: 1, { recv(wire.socket, $0.baseAddress, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) }) > 0
-        {
-            // The session has ended before this request was read.
-            self.measure(since: .now, hasFailed: true)
-        }
-        return conversation.farewell(
-            because: self.reasonForEnd(wire, backend), mayCommit: !backend.isStandby && !self.isStream)
-    }
-
-    private func isRight(_ backend: Backend, _ shared: PostgresSpace.Shared, isBusy: Bool) -> Bool {
-        guard shared.record.term == backend.record.term, !shared.isEnded else { return false }
-        if backend.isStandby, backend.node == self.space.node.me { return true }
-        guard !shared.view.isCutOff, !shared.view.lost.contains(backend.node) else { return false }
-        if self.isStream, shared.record.specification?.decodes != true { return false }
-        return backend.isStandby || shared.record.successor == nil || isBusy
-    }
-
-    private func reasonForEnd(_ wire: Wire, _ backend: Backend) -> String {
-        if self.space.shared.value.isDropped { return "the database was dropped" }
-        if let reason = self.client.reasonForEnd(on: wire) { return reason }
-        return backend.isStandby
-            ? "the primary has changed, or the standby has stopped" : "the primary has changed or cannot commit"
     }
 }

@@ -30,8 +30,11 @@ final class CommitGate: Sendable {
         var streams: [Int: Int] = [:]
         var refusedUntil: [Int: Instant] = [:]
         var flushed: [Int: LSN] = [:]
-        /// When one of those last changed.
-        var progressedAt = Instant.now
+        /// Counts their changes, and the standbys' notices that they wait for their disks.
+        var progress = 0
+        var silence = Stagnation<Int>()
+        /// For how long there has been no progress, as of the loop's last look.
+        var silenceLength: Nanoseconds = 0
         /// Of the record that `primacy` follows.
         var revision = 0
     }
@@ -40,6 +43,8 @@ final class CommitGate: Sendable {
     static let timeout = Nanoseconds.seconds(10)
     static let closed = Failure("this node is no longer the primary")
     static let stalled = Failure("too few standbys answer")
+    /// When the open transactions have had their time, a handover goes on once no session has left for so long.
+    private static let moveTimeout = Nanoseconds.milliseconds(500)
     /// Long enough for the checkpoint that deletes a straggler's WAL.
     private static let stragglerPause = Nanoseconds.seconds(30)
     /// Less WAL is not worth reading.
@@ -87,9 +92,17 @@ final class CommitGate: Sendable {
         self.inbox.post(.look)
     }
 
-    /// Gives the open transactions a second to end, then closes.
+    /// Gives the open transactions their time to end, and the sessions theirs to move. Then it closes.
     func drain() {
-        self.state.wait(atMost: .seconds(1)) { $0.sessions == 0 ? true : nil }
+        self.inbox.post(.look)
+        var deadline = Instant.now + self.space.record.sessionPolicy.handoverWait + Self.moveTimeout
+        var fewest = self.state.quietly { $0.sessions }
+        while fewest > 0, case let now = Instant.now, now < deadline {
+            guard let left = self.state.wait(atMost: deadline - now, for: { $0.sessions < fewest ? $0.sessions : nil })
+            else { break }
+            fewest = left
+            deadline = max(deadline, .now + Self.moveTimeout)
+        }
         self.close()
     }
 
@@ -129,14 +142,31 @@ final class CommitGate: Sendable {
 
     // MARK: Sessions
 
-    /// Relays a session whose startup packet has passed, and holds its replies. Its closures must not block.
-    func run(_ session: Relay) {
-        self.counting { self.runInLoop(GatedRelay(session, filter: SessionFilter(self, self.space))) }
+    /// One client's use of this primary, from before its login. A handover waits until all have been left.
+    final class Seat {
+        let gate: CommitGate
+        let filter: SessionFilter
+        private var isTaken = true
+
+        init(at gate: CommitGate) {
+            self.gate = gate
+            self.filter = SessionFilter(gate, gate.space)
+            gate.state.quietly { $0.sessions += 1 }
+        }
+
+        deinit { self.leave() }
+
+        /// Relays a session whose startup packet has passed, and holds its replies. Its closures must not block.
+        func run(_ session: Relay) { self.gate.runInLoop(GatedRelay(session, filter: self.filter)) }
+
+        func leave() { if exchange(&self.isTaken, with: false) { self.gate.state.change { $0.sessions -= 1 } } }
     }
 
-    /// The same on the caller's thread, for a session whose `onReply` calls `hold`.
+    /// Relays on the caller's thread, for a session whose `onReply` calls `hold`.
     func run(blocking session: Relay) {
-        let filter = SessionFilter(self, self.space)
+        let seat = Seat(at: self)
+        defer { seat.leave() }
+        let filter = seat.filter
         var filtered = session
         filtered.onRequest = { bytes in
             filter.awaitPassage()
@@ -148,13 +178,7 @@ final class CommitGate: Sendable {
             try filter.serverSent(&bytes)
             try session.onReply(&bytes)
         }
-        self.counting(filtered.run)
-    }
-
-    private func counting(_ session: () -> Void) {
-        self.state.quietly { $0.sessions += 1 }
-        session()
-        self.state.change { $0.sessions -= 1 }
+        filtered.run()
     }
 
     private func runInLoop(_ relay: GatedRelay) {
@@ -205,15 +229,23 @@ final class CommitGate: Sendable {
         }
     }
 
+    /// Returns for how long no standby has made progress. The loop calls it at each look.
+    func measureSilence(workTime: Instant) -> Nanoseconds {
+        self.state.quietly { state in
+            state.silenceLength = state.silence.note(state.progress, now: workTime)
+            return state.silenceLength
+        }
+    }
+
     /// The quorum lacks WAL before that position, but is receiving some.
     func isCatchingUp(to lsn: LSN) -> Bool {
-        self.state.quietly { !$0.primacy.quorumHas(lsn) && .now - $0.progressedAt < Self.timeout }
+        self.state.quietly { !$0.primacy.quorumHas(lsn) && $0.silenceLength < Self.timeout }
     }
 
     /// For a reply that has waited for `timeout`: whether no standby has made progress meanwhile. The gate is then stalled.
     func givesUp(on lsn: LSN) -> Bool {
         self.state.quietly { state in
-            guard .now - state.progressedAt >= Self.timeout else { return false }
+            guard state.silenceLength >= Self.timeout else { return false }
             state.unmet = lsn
             return true
         }
@@ -248,7 +280,9 @@ final class CommitGate: Sendable {
         var stream = ReplicationStream(term: self.term)
         relay.onRequest = { bytes in
             guard !isRefused() else { throw Failure("the standby holds too much WAL") }
+            let notices = stream.diskNotices
             try stream.standbySent(bytes)
+            if stream.diskNotices > notices { self.state.quietly { $0.progress += 1 } }
             guard stream.isOnTimeline, let status = stream.status else { return }
             self.acknowledge(node, number, status.flushed, status.replayed)
         }
@@ -261,7 +295,7 @@ final class CommitGate: Sendable {
         let mayChangeQuorum = self.state.change { state in
             guard state.streams[node] == stream else { return false }
             defer { state.primacy.standby(node, flushed: flushed, replayed: replayed) }
-            if state.flushed.updateValue(flushed, forKey: node) != flushed { state.progressedAt = .now }
+            if state.flushed.updateValue(flushed, forKey: node) != flushed { state.progress += 1 }
             return state.primacy.isChanging || !state.primacy.counts(node)
         }
         if mayChangeQuorum { self.space.attention.raise() }

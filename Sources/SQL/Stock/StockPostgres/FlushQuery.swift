@@ -14,7 +14,9 @@ final class FlushQuery {
     private let request: [UInt8]
     private var scanner = MessageScanner()
     private var input: [UInt8] = []
-    private var askedAt: Instant?
+    private var isAsked = false
+    /// When the question under way was first seen to be unanswered.
+    private var unansweredSince: Instant?
     /// The server lacked the locks or the memory to answer, so it has to be asked again.
     private(set) var wasRefused = false
 
@@ -27,10 +29,17 @@ final class FlushQuery {
 
     var socket: Int32 { self.session.wire.socket }
 
-    func isOverdue(now: Instant) -> Bool { self.askedAt.map { now - $0 >= AdminSession.timeout } ?? false }
+    /// To be called several times a second.
+    func isOverdue(now: Instant) -> Bool {
+        guard self.isAsked else { return false }
+        let since = self.unansweredSince ?? now
+        self.unansweredSince = since
+        return now - since >= AdminSession.timeout
+    }
 
-    func ask(now: Instant) throws {
-        self.askedAt = now
+    func ask() throws {
+        self.isAsked = true
+        self.unansweredSince = nil
         self.wasRefused = false
         try self.session.wire.send(self.request)
     }
@@ -48,7 +57,7 @@ final class FlushQuery {
             guard failure.isShortage else { throw failure }
             self.wasRefused = true
         }
-        if position != nil { self.askedAt = nil }
+        if position != nil { self.isAsked = false }
         return position
     }
 }

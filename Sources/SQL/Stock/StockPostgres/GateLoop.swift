@@ -32,6 +32,8 @@ final class GateLoop: @unchecked Sendable {
 
     /// Between looks at what no socket reports: within a second of a client's last bytes, and otherwise.
     private static let lookInterval = (busy: Nanoseconds.milliseconds(25), idle: Nanoseconds.milliseconds(250))
+    /// Its bytes fill a packet, even with jumbo frames.
+    private static let linkTest = (after: Nanoseconds.milliseconds(300), interval: Nanoseconds.seconds(2), bytes: 9000)
 
     private let gate: CommitGate
     private let space: PostgresSpace
@@ -47,6 +49,7 @@ final class GateLoop: @unchecked Sendable {
     private var now = Instant.now
     private var lookedAt = Instant.now
     private var activeAt = Instant.now
+    private var linkTestDue = Instant.now
 
     init(_ gate: CommitGate, _ space: PostgresSpace, _ inbox: Inbox<Message>, _ session: AdminSession) throws {
         let flushQuery = try FlushQuery(session)
@@ -122,6 +125,7 @@ final class GateLoop: @unchecked Sendable {
             try body()
             try relay.watch(with: self.poller)
         } catch { return self.end(relay) }
+        guard !relay.isDone else { return self.end(relay) }
         if relay.isSession { self.activeAt = self.now }
         if relay.isHolding, !wasHolding { self.holding.append(relay) }
     }
@@ -142,7 +146,7 @@ final class GateLoop: @unchecked Sendable {
     }
 
     private func askForPosition() {
-        do { try self.flushQuery?.ask(now: self.now) } catch { self.closeGate() }
+        do { try self.flushQuery?.ask() } catch { self.closeGate() }
     }
 
     private func confirmTerm() {
@@ -179,20 +183,40 @@ final class GateLoop: @unchecked Sendable {
 
     private func look() {
         self.lookedAt = self.now
+        let workTime = self.space.workTime
+        let silence = self.gate.measureSilence(workTime: workTime)
         if self.flushQuery?.wasRefused == true { self.askForPosition() }
-        if let flushQuery, flushQuery.isOverdue(now: self.now) || !self.gate.isOpen { self.closeGate() }
+        if let flushQuery, flushQuery.isOverdue(now: workTime) || !self.gate.isOpen { self.closeGate() }
         for (socket, relay) in self.relays where socket == relay.relay.client.socket {
-            if !relay.isEnded, !relay.relay.isWanted() { self.end(relay) }
+            guard !relay.isEnded else { continue }
+            if !relay.relay.isWanted() || relay.isDone {
+                self.end(relay)
+            } else if relay.hasUnreadRequests {
+                self.step(relay) { try relay.advance(ready: nil, &self.queue, now: self.now) }
+            }
         }
         self.measureWaits()
         guard let awaited = self.queue.allAwaited else { return }
         let oldest = (self.holding.compactMap(\.heldSince) + self.holds.map(\.since)).min() ?? self.now
         if self.now - oldest >= Self.lookInterval.busy { self.gate.readBacklog(for: awaited) }
+        if min(self.now - oldest, silence) >= Self.linkTest.after { self.testLinks() }
         func isInVain(since: Instant) -> Bool {
             self.now - since >= CommitGate.timeout && self.gate.givesUp(on: awaited.lowerBound)
         }
         for relay in self.holding where relay.heldSince.map(isInVain) == true { self.end(relay) }
         self.answerHolds(.failure(CommitGate.stalled)) { isInVain(since: $0.since) }
+    }
+
+    /// A link that loses only large packets stops the WAL, but not the small messages by which the nodes judge each other. So
+    /// this sends a large one the same way: a command that means nothing. If that is lost too, this node is soon replaced.
+    private func testLinks() {
+        guard self.now >= self.linkTestDue else { return }
+        self.linkTestDue = self.now + Self.linkTest.interval
+        self.space.node.onCoreLoop { [group = self.space.group] service in
+            service.host.gateway.write([UInt8](repeating: UInt8(ascii: " "), count: Self.linkTest.bytes), to: group) {
+                _ in
+            }
+        }
     }
 
     /// A statement may be slow by itself. It waits for the service only while its reply is held, or the probe is stuck too.

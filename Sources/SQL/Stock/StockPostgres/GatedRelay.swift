@@ -61,6 +61,15 @@ final class GatedRelay: @unchecked Sendable {
     var isHolding: Bool { !self.held.isEmpty }
     var heldSince: Instant? { self.held.first?.heldSince }
 
+    /// See `Relay.isDone`.
+    var isDone: Bool {
+        !self.isHolding && !self.awaitsPassage && !self.relay.client.hasUnsent && !self.relay.server.hasUnsent
+            && self.relay.isDone()
+    }
+
+    /// Requests have been put back, of which no socket tells.
+    var hasUnreadRequests: Bool { self.relay.client.hasUnread && self.takesRequests }
+
     func holds(_ tickets: Range<ReplyQueue.Ticket>) -> Bool { self.held.contains { tickets.contains($0.ticket) } }
 
     /// Passes or holds what can be had without waiting. This and the next two throw if the relay has to end.
@@ -89,6 +98,7 @@ final class GatedRelay: @unchecked Sendable {
             self.heldBytes -= self.replies.count
             try self.passReplies()
         }
+        if self.hasUnreadRequests { try self.takeRequests() }
     }
 
     /// After any of those. Throws if nothing is left to pass.
@@ -118,7 +128,9 @@ final class GatedRelay: @unchecked Sendable {
 
     // MARK: Requests
 
-    private var takesRequests: Bool { self.serverReads && !self.relay.server.hasUnsent && !self.awaitsPassage }
+    private var takesRequests: Bool {
+        self.serverReads && !self.relay.server.hasUnsent && !self.awaitsPassage && !self.relay.holdsRequests()
+    }
 
     private func takeRequests() throws {
         try self.relay.client.receive(into: &self.requests)

@@ -54,7 +54,7 @@ final class HealthProbe {
 
     private func probe(_ subject: Subject?) throws {
         guard let subject else { return try self.writeToDisk() }
-        let keepWaiting = within(AdminSession.timeout) {
+        let keepWaiting = self.space.withinWork(AdminSession.timeout) {
             self.space.shared.quietly { $0.probed == subject && !$0.isEnded }
         }
         var login: AdminSession?
@@ -105,6 +105,8 @@ final class HealthProbe {
     private func writeToDisk() throws {
         guard self.space.directory.has("data") else { return }
         let path = self.space.directory.path + "/probe"
+        self.space.shared.quietly { $0.isProbingDisk = true }
+        defer { self.space.shared.quietly { $0.isProbingDisk = false } }
         do {
             let descriptor = try Files.open(path, O_WRONLY | O_CREAT)
             defer { close(descriptor) }

@@ -189,7 +189,7 @@ final class LocalServer {
         running.disconnect()
         running.process.signal(SIGINT)
         let hasSuccessor = running.gate != nil && !self.space.record.isStoppedForUpgrade
-        _ = running.process.wait(within(.seconds(hasSuccessor ? 10 : 120), while: keepWaiting))
+        _ = running.process.wait(self.space.withinWork(.seconds(hasSuccessor ? 10 : 120), while: keepWaiting))
     }
 
     func fence() throws {
@@ -218,7 +218,7 @@ final class LocalServer {
     func promote(_ record: FailoverRecord, from end: WALPosition, _ keepWaiting: @escaping KeepWaiting) throws {
         guard let running else { return }
         try self.directory.skipTimelines(after: end.timeline, before: record.term)
-        let session = try running.promote(within(.seconds(60), while: keepWaiting))
+        let session = try running.promote(self.space.withinWork(.seconds(60), while: keepWaiting))
         let ancestors = try self.directory.ancestors(of: record.term)
         guard self.directory.newestTimeline == record.term, let fork = ancestors.last, fork >= end else {
             throw Failure("PostgreSQL did not begin timeline \(record.term) at the end of its WAL")

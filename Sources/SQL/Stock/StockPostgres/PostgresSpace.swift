@@ -52,6 +52,16 @@ final class PostgresSpace: Sendable {
         var probed: HealthProbe.Subject?
         /// The run of the server that hangs, although its disk answers.
         var hungRun: Int?
+
+        // For the `DiskSampler`, and from it.
+        var serverProcess: Int32?
+        var isProbingDisk = false
+        var diskWait = DiskWait()
+
+        /// The node's log finds the disk unhealthy, and not just because the copy has lately kept it busy.
+        var needsSoundDisk: Bool {
+            !self.view.isDiskWell && self.diskWait.saturatedAt.map { .now - $0 >= Triage.hangTimeout } ?? true
+        }
     }
 
     let group: GroupID
@@ -63,6 +73,7 @@ final class PostgresSpace: Sendable {
     let feed = WALFeed()
     let roles = RoleKeeper()
     let slots = SlotKeeper()
+    let handovers = HandoverWatch()
     /// Wakes the agent.
     let attention = Signal()
 

@@ -6,11 +6,23 @@ import Synchronization
 
 /// Connects the clients of this node's PostgreSQL port to the servers, and passes their cancel requests on.
 final class Router: SessionRouter {
+    /// Where one client's session runs now.
+    private struct Placement {
+        let space: PostgresSpace
+        /// Nil while the session moves. The key is the server's, which differs from the client's after a move.
+        var server: (node: Int, key: [UInt8])?
+
+        init(_ backend: ClientSession.Backend?, in space: PostgresSpace) {
+            self.space = space
+            if let backend, let key = backend.key { self.server = (backend.node, key) }
+        }
+    }
+
     let spaces = Mutex<[GroupID: PostgresSpace]>([:])
     /// By the names that clients give. While a restore builds a space, that is not the name of its database.
     let groups = Mutex<[String: GroupID]>([:])
-    /// Of this node's clients, by their `BackendKeyData`: the node whose server runs each.
-    private let sessions = Mutex<[[UInt8]: (space: PostgresSpace, node: Int)]>([:])
+    /// Of this node's clients, by the `BackendKeyData` of their logins.
+    private let sessions = Mutex<[[UInt8]: Placement]>([:])
 
     let databases = Mutex<DatabaseTunnel?>(nil)
     var tunnel: (any SessionTunnel)? { self.databases.withLock { $0 } }
@@ -45,13 +57,19 @@ final class Router: SessionRouter {
         if client.parameters[Archive.parameter] != nil { return self.relayArchive(client, wire, space) }
         let session = ClientSession(client, of: space)
         if let refusal = session.refusal { return refusal }
-        guard let backend = session.awaitServer() else { return ClientSession.noPrimary }
-        let key = backend.greeting.last?.kind == "Z" ? backend.greeting.first { $0.kind == "K" }?.body : nil
-        if let key { self.sessions.withLock { $0[key] = (space, backend.node) } }
-        try? wire.send(backend.greeting.flatMap(\.bytes))
-        guard let key else { return nil }
+        guard var backend = session.awaitServer() else { return ClientSession.noPrimary }
+        guard let key = backend.key else {
+            try? wire.send(backend.greeting.flatMap(\.bytes))
+            return nil
+        }
+        func place(_ backend: ClientSession.Backend?) {
+            let placement = Placement(backend, in: space)
+            self.sessions.withLock { $0[key] = placement }
+        }
+        place(backend)
         defer { self.sessions.withLock { $0[key] = nil } }
-        return withExtendedLifetime(backend) { session.converse(wire, with: backend) }
+        try? wire.send(backend.greeting.flatMap(\.bytes))
+        return SessionConduit(session, on: wire, greeting: backend.greeting).run(with: &backend, onMove: place)
     }
 
     private func relayArchive(_ client: RoutedClient, _ wire: Wire, _ space: PostgresSpace) -> PostgresMessage? {
@@ -74,8 +92,10 @@ final class Router: SessionRouter {
 
     /// Returns whether the session is of this node's clients.
     @discardableResult
-    private func cancelSession(_ key: [UInt8]) -> Bool {
-        guard let (space, node) = self.sessions.withLock({ $0[key] }) else { return false }
+    private func cancelSession(_ clientsKey: [UInt8]) -> Bool {
+        guard let placement = self.sessions.withLock({ $0[clientsKey] }) else { return false }
+        guard let (node, key) = placement.server else { return true }
+        let space = placement.space
         let record = space.record
         if node == record.primary || node == space.node.me {
             let server = node == space.node.me ? try? space.directory.connect() : try? space.connect(.direct, record)

@@ -102,6 +102,7 @@ final class RunningPostgres {
             self.spaces[group] = space
             self.node.startThread("pg-agent") { Agent(space).run() }
             self.node.startThread("pg-health") { HealthProbe(space).run() }
+            self.node.startThread("pg-disk") { DiskSampler(space: space).run() }
             self.node.startThread("pg-login") { DatabaseProbe(space: space).run() }
             self.node.startThread("pg-room") { GrowthBrake(space).run() }
             self.node.startThread("pg-upkeep") { Upkeep(space: space).run() }
@@ -140,7 +141,7 @@ final class RunningPostgres {
         // Only the leader judges, because it reaches a majority. Two nodes with a broken link would depose each other in turn.
         let hasLostPrimary =
             topology.leader == topology.me && record.phase != .fencing && record.primary != self.node.me
-            && !view.surroundings.available.contains(record.primary)
+            && !view.surroundings.available.contains(record.primary) && self.hasHadTime(record)
         let treatment = self.triage(space, record, view, known)
         guard let command = hasLostPrimary ? .depose(term: record.term) : treatment,
             self.proposing.insert(space.group).inserted
@@ -148,6 +149,15 @@ final class RunningPostgres {
         self.host.gateway.write(FailoverMachine.encode(command), to: space.group) { _ in
             self.proposing.remove(space.group)
         }
+    }
+
+    /// Whether the primary has had its time to answer since this node last lacked a majority. Otherwise:
+    ///
+    /// 1. Only two nodes vote, and their link is cut.
+    /// 2. It returns. The standby's node is elected at once, and has not heard a heartbeat yet.
+    /// 3. It deposes the primary, which has to be rewound before the space can commit again.
+    private func hasHadTime(_ record: FailoverRecord) -> Bool {
+        self.attendance.hasHadTime(record.primary, patience: record.sessionPolicy.failoverAfter, now: .now)
     }
 
     func watchClosely(_ space: PostgresSpace) {
@@ -182,7 +192,7 @@ final class RunningPostgres {
         guard !shared.isEnded else { return nil }
         var triage = self.triages[space.group] ?? Triage(node: self.node.me)
         let before = triage.condition
-        triage.observe(probes: shared.probes, room: shared.room, now: .now)
+        triage.observe(probes: shared.probes, room: shared.room, now: .now, workTime: space.workTime)
         self.triages[space.group] = triage
         if case let condition = triage.condition, condition != before {
             space.shared.quietly { $0.isHung = condition.isHung }
@@ -217,6 +227,7 @@ final class RunningPostgres {
                 view.surroundings.eligible.append(number)
             }
         }
+        if !self.host.reachesMajority { self.attendance.noteMinority(now: now) }
         view.surroundings.restarted = self.attendance.restarted
         for (node, site) in self.host.sites {
             let number = Int(node.rawValue)

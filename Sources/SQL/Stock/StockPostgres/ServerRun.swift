@@ -86,6 +86,7 @@ final class ServerRun {
         self.process = process
         self.logOffset = logOffset
         self.fencedAt = logOffset
+        space.shared.quietly { $0.serverProcess = process.id }
     }
 
     // MARK: Steps
@@ -177,7 +178,10 @@ final class ServerRun {
     }
 
     func close() {
-        self.space.shared.quietly { $0.probed = nil }
+        self.space.shared.quietly {
+            $0.probed = nil
+            $0.serverProcess = nil
+        }
         self.gate?.close()
         self.uplink?.close()
     }
@@ -224,17 +228,20 @@ final class ServerRun {
         }
     }
 
+    /// For one answer. Without it the server is restarted.
+    private var patience: KeepWaiting { self.space.withinWork(AdminSession.timeout) }
+
     private func connect() throws {
         guard let sql = try? AdminSession(self.directory.connect()) else { return }
-        try sql.run(Self.probe)
-        self.replication = try AdminSession(self.directory.connect(), isReplication: true)
+        try sql.run(Self.probe, self.patience)
+        self.replication = try AdminSession(self.directory.connect(), isReplication: true, self.patience)
         self.sql = sql
         self.space.shared.quietly { $0.probed = HealthProbe.Subject(run: self.number, term: nil) }
     }
 
     /// Returns whether it has no primary, and has found no more WAL.
     private func probe(_ sql: AdminSession) throws -> Bool {
-        let row = try sql.run("EXECUTE probe")
+        let row = try sql.run("EXECUTE probe", self.patience)
         guard row.count == 3 else { throw Failure("it gave an unexpected answer") }
         self.position = LSN(postgres: row[1]) ?? 0
         if let failures = Int(row[2]), failures > self.checksumFailures {
@@ -247,7 +254,7 @@ final class ServerRun {
     private func expectActivity() throws {
         guard .now - self.watch.activitySeenAt >= .milliseconds(500) else { return }
         self.watch.activitySeenAt = .now
-        let idleness = self.process.replayActivity.map { self.watch.activity.note($0, now: .now) } ?? 0
+        let idleness = self.process.replayActivity.map { self.watch.activity.note($0, now: self.space.workTime) } ?? 0
         self.isAdvancing = idleness < .seconds(2)
         guard idleness < (self.sql == nil ? Self.startTimeout : Triage.hangTimeout) else {
             throw Failure("its replay hangs")
@@ -270,7 +277,7 @@ final class ServerRun {
         }
         let process = self.process
         let verdict = self.watch.standby.judge(
-            progress, activity: { process.replayActivity }, hasWholeRecord: hasWholeRecord, now: .now)
+            progress, activity: { process.replayActivity }, hasWholeRecord: hasWholeRecord, now: self.space.workTime)
         self.isStreaming = verdict == .advancing && progress.keepsUp
         self.space.shared.quietly { $0.flushed = progress.flushed }
         switch verdict {
@@ -286,7 +293,7 @@ final class ServerRun {
     // MARK: The end of the WAL
 
     private func settle(asking replication: AdminSession) throws -> Finding {
-        let row = try replication.run("IDENTIFY_SYSTEM")
+        let row = try replication.run("IDENTIFY_SYSTEM", self.patience)
         guard row.count >= 3, let timeline = Int(row[1]), let received = LSN(postgres: row[2]) else {
             throw Failure("it gave an unexpected answer")
         }

@@ -44,7 +44,10 @@ struct TunnelGuest {
             try self.refusing(client) {
                 try ChangeStream(self.space, gate).serve(relay, parameters: Self.parameters(of: client))
             }
-        case (.session, let gate?): try self.logIn(client) { gate.run(relay) }
+        case (.session, let gate?):
+            let seat = CommitGate.Seat(at: gate)
+            defer { seat.leave() }
+            try self.logIn(client) { seat.run(relay) }
         }
     }
 

@@ -14,6 +14,7 @@ final class Uplink: Sendable {
     /// A clone takes a turn on its link after so many bytes. It goes on without one before the primary would give it up.
     private static let turnBytes: Int = 256 << 10
     private static let longestWait: Nanoseconds = .seconds(5)
+    private static let noticeInterval = Nanoseconds.milliseconds(500)
 
     let term: Int
     let purpose: TunnelRequest.Purpose
@@ -96,6 +97,12 @@ final class Uplink: Sendable {
                     return state.isOpen
                 }
                 guard isOpen else { throw Failure("the standby has left this primary") }
+            }
+            var noticeDue = Instant.now
+            relay.ownRequest = {
+                guard self.purpose == .stream, .now >= noticeDue else { return nil }
+                noticeDue = .now + Self.noticeInterval
+                return space.shared.quietly { $0.diskWait.isWaiting } ? stream.diskNotice : nil
             }
             relay.run()
             self.state.quietly { $0.progress.keepsUp = false }

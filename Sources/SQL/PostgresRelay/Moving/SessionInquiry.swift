@@ -1,0 +1,179 @@
+import PostgresMessages
+
+/// Asks a session that is at rest for its state. For a new session, it first restores a state, and then expects that as the
+/// answer. The caller sends what `takeRequest` gives, and passes the replies to `take` until there is a `state`.
+///
+/// On any doubt it throws, and the client's session has to be closed.
+package struct SessionInquiry: Sendable {
+    package enum Obstacle: Error, Equatable {
+        /// A session's advisory lock, `LISTEN`, a temporary object, or a cursor.
+        case boundToServer
+        case unknownSetting
+        case unknownStatement
+        case tooLarge
+        /// The server has answered with an error, or has ended the session.
+        case refused
+        case differs
+        case unexpectedReply
+    }
+
+    /// Each ends with a `Sync`.
+    private enum Round {
+        case restoring, listing, describing, describingUnnamed, done
+    }
+
+    private static let maxBytes = 4 << 20
+
+    /// Replies to the client's own last bytes, which it still has to get.
+    package private(set) var clientsReplies: [UInt8] = []
+    /// The `ParameterStatus` messages that have come meanwhile.
+    package private(set) var reports: [PostgresMessage] = []
+    package var state: SessionState? { self.round == .done ? self.found : nil }
+
+    private let names: [String]
+    private let unnamed: SessionTrail.UnnamedStatement
+    private let expected: SessionState?
+    private var found = SessionState()
+    private var round: Round
+    private var isRequestDue = true
+    private var hasFirstReply = false
+    /// The index of the statement whose description is next.
+    private var described = 0
+    private var receivedBytes = 0
+
+    /// - Parameter stored: the names in the database's functions and policies.
+    package init(of trail: SessionTrail, stored: SettingNames) throws(Obstacle) {
+        var names = trail.names
+        names.add(stored)
+        guard names.isComplete else { throw .unknownSetting }
+        self.names = names.names.sorted() + [SessionState.role]
+        self.unnamed = trail.unnamed
+        self.expected = nil
+        self.round = .listing
+    }
+
+    package init(restoring state: SessionState) {
+        self.names = state.settings.keys.sorted()
+        self.unnamed = state.statements.last.flatMap { $0.name.isEmpty ? .parsed([0] + $0.text) : nil } ?? .none
+        self.expected = state
+        self.round = .restoring
+    }
+
+    // MARK: Requests
+
+    /// Nil while replies are awaited.
+    package mutating func takeRequest() -> [UInt8]? {
+        guard exchange(&self.isRequestDue, with: false) else { return nil }
+        let messages: [PostgresMessage]
+        switch self.round {
+        case .restoring: messages = self.expected?.restoration ?? []
+        case .listing: messages = SessionState.executions(of: Array(self.question.utf8), with: [[]])
+        case .describing, .describingUnnamed:
+            messages = self.found.statements[self.described...].map {
+                PostgresMessage(kind: "D", body: [UInt8(ascii: "S")] + $0.name + [0])
+            }
+        case .done: return nil
+        }
+        return (messages + [PostgresMessage(kind: "S", body: [])]).flatMap(\.bytes)
+    }
+
+    /// It runs under the session's `search_path`, so all its names and operators are qualified. Each row has a kind, a name
+    /// and a value.
+    private var question: String {
+        let equals = "OPERATOR(pg_catalog.=)"
+        let namespaces = "2615::pg_catalog.oid"
+        return """
+            SELECT 'bound', '', '' WHERE EXISTS (SELECT FROM pg_catalog.pg_lock_status()
+                WHERE locktype \(equals) 'advisory' AND pid \(equals) pg_catalog.pg_backend_pid())
+              OR EXISTS (SELECT FROM pg_catalog.pg_listening_channels())
+              OR EXISTS (SELECT FROM pg_catalog.pg_cursor() WHERE is_holdable)
+              OR EXISTS (SELECT FROM pg_catalog.pg_depend
+                WHERE refclassid \(equals) \(namespaces) AND refobjid \(equals) pg_catalog.pg_my_temp_schema())
+            UNION ALL SELECT CASE WHEN source \(equals) 'session' THEN 'own' ELSE 'setting' END, name, pg_catalog.current_setting(name)
+              FROM pg_catalog.pg_show_all_settings()
+              WHERE source \(equals) ANY ('{session, client, global, database, user, "database user"}')
+                AND NOT name \(equals) ANY ('{transaction_isolation, transaction_read_only, transaction_deferrable}')
+            UNION ALL SELECT 'setting', name, value
+              FROM pg_catalog.unnest('{\(self.names.joined(separator: ","))}'::pg_catalog.text[]) name,
+                pg_catalog.current_setting(name, true) value WHERE value IS NOT NULL
+            UNION ALL SELECT CASE WHEN from_sql THEN 'prepare' ELSE 'parse' END, name, statement
+              FROM pg_catalog.pg_prepared_statement() WHERE NOT name \(equals) '\(SessionState.ownStatement)'
+            UNION ALL SELECT 'position', '', pg_catalog.pg_current_wal_insert_lsn()::pg_catalog.text
+            """
+    }
+
+    // MARK: Replies
+
+    package mutating func take(_ reply: PostgresMessage) throws(Obstacle) {
+        self.receivedBytes += MessageScanner.headerBytes + reply.body.count
+        guard self.receivedBytes <= Self.maxBytes else { throw .tooLarge }
+        switch (reply.kind, self.round) {
+        case ("N", _): break
+        case ("S", _): self.reports.append(reply)
+        case ("A", _): throw .boundToServer
+        // A `Sync` with nothing before it leaves a session at rest, although its answer may not have come.
+        case ("Z", _) where !self.hasFirstReply: self.clientsReplies += reply.bytes
+        case ("1", .restoring), ("1", .listing): self.hasFirstReply = true
+        case ("2", _), ("3", _), ("C", _), ("D", .restoring): break
+        case ("D", .listing): try self.takeRow(reply.body[...].rawColumns.map(Array.init))
+        case ("t", _), ("T", _), ("n", _): try self.takeDescription(reply)
+        // It does not exist or is no longer valid, so using it fails on either server.
+        case ("E", .describingUnnamed) where self.described < self.found.statements.count:
+            self.found.statements.removeLast()
+        case ("E", _): throw .refused
+        case ("Z", _) where reply.body == [UInt8(ascii: "I")]: try self.endRound()
+        default: throw .unexpectedReply
+        }
+    }
+
+    private mutating func takeRow(_ fields: [[UInt8]]) throws(Obstacle) {
+        guard fields.count == 3 else { throw .unexpectedReply }
+        let (kind, name, value) = (String(decoding: fields[0], as: UTF8.self), fields[1], fields[2])
+        switch kind {
+        case "own", "setting":
+            // The name becomes part of the next question.
+            guard name.allSatisfy({ $0 < 0x80 && $0.isInName || $0 == UInt8(ascii: ".") }) else {
+                throw .unknownSetting
+            }
+            let key = String(decoding: name.map(\.lowered), as: UTF8.self)
+            let isOwn = kind == "own" || self.found.settings[key]?.isOwn == true
+            self.found.settings[key] = SessionState.Setting(value: value, isOwn: isOwn)
+        case "prepare" where !value.drop(while: \.isGap).prefix(while: \.isInName).spells("prepare"):
+            throw .unknownStatement
+        case "prepare", "parse":
+            self.found.statements.append(SessionState.Statement(name: name, text: value, isFromSQL: kind == "prepare"))
+        case "position": self.found.position = String(decoding: value, as: UTF8.self)
+        default: throw .boundToServer
+        }
+    }
+
+    private mutating func takeDescription(_ reply: PostgresMessage) throws(Obstacle) {
+        guard self.round != .listing, self.described < self.found.statements.count else { throw .unexpectedReply }
+        if self.round == .describingUnnamed, self.unnamed == .unknown { throw .unknownStatement }
+        guard reply.kind != "t" else { return self.found.statements[self.described].parameters = reply.body }
+        self.found.statements[self.described].columns = reply.body
+        self.described += 1
+    }
+
+    private mutating func endRound() throws(Obstacle) {
+        self.isRequestDue = true
+        switch self.round {
+        case .restoring: self.round = .listing
+        case .listing where !self.found.statements.isEmpty:
+            self.found.statements.sort { $0.name.lexicographicallyPrecedes($1.name) }
+            self.round = .describing
+        case .listing where self.unnamed != .none, .describing where self.unnamed != .none:
+            self.found.statements.append(SessionState.Statement(name: [], text: self.unnamedText))
+            self.round = .describingUnnamed
+        case .listing, .describing, .describingUnnamed, .done:
+            guard self.described == self.found.statements.count else { throw .unexpectedReply }
+            guard self.expected?.isEquivalent(to: self.found) ?? true else { throw .differs }
+            self.round = .done
+        }
+    }
+
+    private var unnamedText: [UInt8] {
+        guard case .parsed(let body) = self.unnamed else { return [] }
+        return Array(body.dropFirst().prefix { $0 != 0 })
+    }
+}

@@ -1,0 +1,70 @@
+/// What a session that is at rest has on its server, and what gives that to a new session. Texts are in the client's encoding.
+package struct SessionState: Sendable {
+    struct Setting: Sendable {
+        var value: [UInt8]
+        /// The session has set it itself. Others are set only if the new session has another value.
+        var isOwn: Bool
+    }
+
+    struct Statement: Equatable, Sendable {
+        var name: [UInt8]
+        var text: [UInt8]
+        /// The text is a `PREPARE`.
+        var isFromSQL = false
+        /// The bodies of its `ParameterDescription` and its `RowDescription`.
+        var parameters: [UInt8] = []
+        var columns: [UInt8] = []
+    }
+
+    /// The name of the node's own statements. They leave the client's unnamed one alone.
+    static let ownStatement = "kintsugi_move"
+    static let role = "role"
+    private static let encoding = "client_encoding"
+    private static let setter = """
+        SELECT CASE WHEN $3 OR (pg_catalog.current_setting($1, true) OPERATOR(pg_catalog.=) $2) IS NOT TRUE
+          THEN pg_catalog.set_config($1, $2, false) END
+        """
+
+    /// Where the server's WAL ended. A server that lacks some of that may lack what the session has written or seen.
+    package internal(set) var position = ""
+    /// By their names, in lower case.
+    var settings: [String: Setting] = [:]
+    /// Sorted by name, and then the unnamed one.
+    var statements: [Statement] = []
+
+    func isEquivalent(to other: SessionState) -> Bool {
+        self.settings.mapValues(\.value) == other.settings.mapValues(\.value) && self.statements == other.statements
+    }
+
+    /// The messages for the new session, without a `Sync`. The encoding comes first, because the other texts are in it. The role
+    /// comes last among the settings, because it may lack the right to change them.
+    var restoration: [PostgresMessage] {
+        let others = self.settings.keys.filter { $0 != Self.encoding && $0 != Self.role }.sorted()
+        let arguments = ([Self.encoding] + others + [Self.role]).compactMap { name in
+            self.settings[name].map { [Array(name.utf8), $0.value, Array("\($0.isOwn)".utf8)] }
+        }
+        return Self.executions(of: Array(Self.setter.utf8), with: arguments) + self.statements.flatMap(Self.preparation)
+    }
+
+    /// A text with several statements fails, so none but the `PREPARE` can run again.
+    private static func preparation(of statement: Statement) -> [PostgresMessage] {
+        guard !statement.isFromSQL else { return Self.executions(of: statement.text, with: [[]]) }
+        return [PostgresMessage(kind: "P", body: statement.name + [0] + statement.text + [0] + statement.parameters)]
+    }
+
+    /// Runs the statement once for each list of arguments.
+    static func executions(of sql: [UInt8], with lists: [[[UInt8]]]) -> [PostgresMessage] {
+        let name = PostgresMessage.strings([Self.ownStatement])
+        let none: [UInt8] = [0, 0]
+        let unnamedPortal: [UInt8] = [0]
+        var messages = [PostgresMessage(kind: "P", body: name + sql + [0] + none)]
+        for arguments in lists {
+            let count: [UInt8] = [0, UInt8(arguments.count)]
+            let values = arguments.flatMap { PostgresMessage.bytes(Int32($0.count)) + $0 }
+            messages.append(
+                PostgresMessage(kind: "B", body: [unnamedPortal, name, none, count, values, none].flatMap { $0 }))
+            messages.append(PostgresMessage(kind: "E", body: unnamedPortal + PostgresMessage.bytes(0)))
+        }
+        return messages + [PostgresMessage(kind: "C", body: [UInt8(ascii: "S")] + name)]
+    }
+}

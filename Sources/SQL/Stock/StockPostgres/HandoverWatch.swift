@@ -1,0 +1,72 @@
+import Glibc
+import Locking
+import Platform
+import PostgresAccess
+import PostgresFailover
+import PostgresRelay
+
+/// What the sessions of one space at one node share at a planned handover.
+final class HandoverWatch: Sendable {
+    /// Becomes readable when the handover begins, which idle sessions would otherwise notice late.
+    final class Alarm: Sendable {
+        let descriptor: Int32
+        private let writingEnd: Int32
+
+        fileprivate init() throws { (self.descriptor, self.writingEnd) = try Files.pipe() }
+
+        deinit {
+            close(self.descriptor)
+            close(self.writingEnd)
+        }
+
+        fileprivate func ring() {
+            var byte: UInt8 = 0
+            _ = write(self.writingEnd, &byte, 1)
+        }
+    }
+
+    /// Only sessions own an alarm, because the core loop must not close its descriptors.
+    private struct Armed {
+        var term = 0
+        weak var alarm: Alarm?
+    }
+
+    private let armed = Locked(Armed())
+    /// The sessions wait under its lock while the first of them asks.
+    private let survey = Locked<(term: Int, names: Result<SettingNames, any Error>)?>(nil)
+
+    func alarm(for term: Int) -> Alarm? {
+        self.armed.quietly { armed in
+            guard armed.term <= term else { return nil }
+            let alarm = (armed.term == term ? armed.alarm : nil) ?? (try? Alarm())
+            armed = Armed(term: term, alarm: alarm)
+            return alarm
+        }
+    }
+
+    func announceHandover() { self.armed.quietly { $0.alarm.take() }?.ring() }
+
+    /// The custom settings that the database's definitions name. Throws if no session can move.
+    func storedNames(of space: PostgresSpace, _ record: FailoverRecord) throws -> SettingNames {
+        let names = self.survey.quietly { survey in
+            if let survey, survey.term == record.term { return survey.names }
+            let names = Result { try Self.ask(space, record) }
+            survey = (record.term, names)
+            return names
+        }
+        return try names.get()
+    }
+
+    private static func ask(_ space: PostgresSpace, _ record: FailoverRecord) throws -> SettingNames {
+        let sql = try AdminSession(space.connect(.direct, record), in: space)
+        let keepWaiting = { space.isIn(record.term) }
+        guard try sql.run(HandoverSurvey.hasUnloggedData, keepWaiting) == ["f"] else {
+            throw Failure("the space has unlogged tables")
+        }
+        var names = SettingNames()
+        try sql.forEachRow(of: HandoverSurvey.definitions, keepWaiting) { row in
+            names.scan(Array((row.first ?? "").utf8)[...], isLast: row.last == "t")
+        }
+        return names
+    }
+}

@@ -1,0 +1,97 @@
+import Locking
+import Logging
+import PostgresFailover
+import PostgresRelay
+import Replication
+
+/// Takes one session that is at rest from a primary that hands over to the next. It runs on the client's thread, and the
+/// client's requests wait in their socket meanwhile.
+struct SessionMove {
+    typealias Backend = ClientSession.Backend
+
+    /// Sessions without a request connect again within this time, so that those with one come first.
+    private static let idleDelay = Nanoseconds.seconds(1)...Nanoseconds.seconds(2)
+    /// For one server's answers. Preparing a statement can wait for another session's lock.
+    private static let timeout = Nanoseconds.seconds(30)
+
+    private let session: ClientSession
+    private let wire: Wire
+    private let trail: SessionTrail
+    private var space: PostgresSpace { self.session.space }
+
+    init(of session: ClientSession, on wire: Wire, trail: SessionTrail) {
+        self.session = session
+        self.wire = wire
+        self.trail = trail
+    }
+
+    /// Returns the new server, and its `ParameterStatus` messages. Throws if the session has to be closed.
+    func run(from old: Backend) throws -> (backend: Backend, reports: [UInt8]) {
+        do {
+            let state = try self.leave(old)
+            self.wire.awaitInput(within(.random(in: Self.idleDelay), while: self.session.client.isWelcome))
+            return try self.arrive(with: state, from: old.record.term)
+        } catch {
+            self.space.logger.debug("a session cannot move to the new primary: \(error)")
+            throw error
+        }
+    }
+
+    private func leave(_ backend: Backend) throws -> SessionState {
+        defer { backend.seat?.leave() }
+        let isWanted = self.space.shared.quietly { !$0.isStopping && $0.record.sessionPolicy.movesSessions }
+        guard isWanted else { throw Failure("this node is stopping, or the space does not move sessions") }
+        let stored = try self.space.handovers.storedNames(of: self.space, backend.record)
+        var inquiry = try SessionInquiry(of: self.trail, stored: stored)
+        let state = try self.run(&inquiry, at: backend)
+        try self.wire.send(inquiry.clientsReplies)
+
+        // An administrator may have ended the session since its answer, and the server then says so before it closes.
+        let keepWaiting = within(Self.timeout) { self.space.isIn(backend.record.term) }
+        try backend.wire.write(PostgresMessage(kind: "X", body: []).bytes, keepWaiting)
+        while let reply = try? backend.wire.readMessage(keepWaiting) {
+            if reply.kind == "E" { throw reply.failure }
+        }
+        return state
+    }
+
+    private func arrive(with state: SessionState, from term: Int) throws -> (backend: Backend, reports: [UInt8]) {
+        while true {
+            guard let backend = self.session.awaitPrimary(), backend.key != nil else {
+                throw Failure("no primary has taken the login")
+            }
+            // The handover may have ended as a crash.
+            guard let end = LSN(postgres: state.position), let fork = backend.record.fork(of: term), end <= fork else {
+                throw Failure("the new primary may lack what the session has seen")
+            }
+            var inquiry = SessionInquiry(restoring: state)
+            do { _ = try self.run(&inquiry, at: backend) } catch is Failure where self.isReplaced(backend) { continue }
+            let reports = backend.greeting.filter { $0.kind == "S" } + inquiry.reports
+            return (backend, Self.latest(of: reports).flatMap(\.bytes))
+        }
+    }
+
+    private func isReplaced(_ backend: Backend) -> Bool {
+        self.space.shared.quietly { $0.record.term != backend.record.term || $0.record.successor != nil }
+    }
+
+    /// A driver may check each value, so it must not get one that a later report replaces.
+    private static func latest(of reports: [PostgresMessage]) -> [PostgresMessage] {
+        var names: Set<ArraySlice<UInt8>> = []
+        return reports.reversed().filter { names.insert($0.body.prefix { $0 != 0 }).inserted }
+    }
+
+    private func run(_ inquiry: inout SessionInquiry, at backend: Backend) throws -> SessionState {
+        let isPatient = within(Self.timeout) { self.space.isIn(backend.record.term) }
+        // The server may answer a long request before it has read all of it.
+        let keepWaiting = { (try? backend.wire.flush()) != nil && isPatient() }
+        while true {
+            if let state = inquiry.state { return state }
+            if var request = inquiry.takeRequest() {
+                try backend.seat?.filter.clientSent(&request)
+                try backend.wire.send(request)
+            }
+            try inquiry.take(backend.wire.readMessage(keepWaiting))
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import PostgresRelay
+import Testing
+
+private func message(_ kind: Unicode.Scalar, _ texts: String...) -> [UInt8] {
+    PostgresMessage(kind: kind, body: PostgresMessage.strings(texts)).bytes
+}
+
+private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
+    PostgresMessage(kind: "Z", body: [UInt8(ascii: status)])
+}
+
+@Suite struct SettingNamesTests {
+    /// Nil if a name may be missing. The text is given whole, and in pieces behind a long comment.
+    func names(in sql: String) -> [String]? {
+        var whole = SettingNames()
+        whole.scan(Array(sql.utf8)[...], isLast: true)
+        var cut = SettingNames()
+        let padding = [UInt8](repeating: UInt8(ascii: " "), count: 5000)
+        let bytes = padding + sql.utf8 + ";".utf8 + padding
+        for start in stride(from: 0, to: bytes.count, by: 37) { cut.scan(bytes[start...].prefix(37), isLast: false) }
+        cut.scan([], isLast: true)
+        #expect(cut.isComplete == whole.isComplete && cut.names == whole.names)
+        return whole.isComplete ? whole.names.sorted() : nil
+    }
+
+    @Test(arguments: [
+        "SET app.x = 1", "set session App.X to 1", "set local app.x=1", "SET \"app\" . \"x\" TO 1", "reset app.x",
+        "set /* a /* b */ */ -- c\n app.x = 1", "select pg_catalog.set_config('app.x', $1, false)",
+        "select current_setting('app.x'::text, true)", "execute 'select set_config(''app.x'', ''1'', false)'",
+        "execute E'\\nset app.x = ' || quote_literal(v)",
+    ])
+    func aNameIsFound(sql: String) { #expect(self.names(in: sql) == ["app.x"]) }
+
+    @Test(arguments: [
+        "select set_config($1, $2, false)", "select set_config('app.' || k, 'v', $1)",
+        "select set_config(k, ', true)', false)", "execute 'set ' || name || ' = 1'",
+        "execute format('SET app.%I = 1', k)", "if op = 'UPDATE' then execute 'SET app.k_' || n; end if",
+        "set U&\"app.\\0078\" = 1", "set app.a$b = 1", "set app.é = 1",
+        (0...SettingNames.maxNames).map { "set a.n\($0) = 1;" }.joined(),
+    ])
+    func aComputedNameIsNoticed(sql: String) {
+        var names = SettingNames()
+        names.scan(Array(sql.utf8)[...], isLast: true)
+        #expect(!names.isComplete)
+    }
+
+    @Test(arguments: [
+        "select set_config($1, lower($2), TRUE)", "execute 'set local ' || name", "set search_path = a.b",
+        "execute 'update ' || t || ' set ' || c", "q := q || ' SET ' || c; execute q",
+        "insert into t values ('we set sail. Then', 'set ')", "select set_config('work_mem', '1MB', false)",
+    ])
+    func ordinarySQLHasNone(sql: String) { #expect(self.names(in: sql) == []) }
+}
+
+@Suite struct SessionTrailTests {
+    var trail = SessionTrail()
+
+    @discardableResult
+    mutating func send(_ bytes: [UInt8]) throws -> Int { try self.trail.clientSent(bytes, stopsAfterRequest: true) }
+
+    mutating func answer(_ status: Unicode.Scalar) throws {
+        try self.trail.serverSent(message("C", "OK") + ready(status).bytes)
+    }
+
+    @Test mutating func aPipelineIsCutBetweenTransactions() throws {
+        let (first, second) = (message("Q", "begin"), message("Q", "commit"))
+        #expect(try self.send(first + second) == first.count)
+        #expect(self.trail.mayHoldRequests && !self.trail.isAtRest)
+        try self.answer("T")
+        #expect(!self.trail.mayHoldRequests)
+        try self.send(second)
+        try self.answer("I")
+        #expect(self.trail.isAtRest)
+    }
+
+    @Test mutating func whatTheServerStillNeedsIsNotHeld() throws {
+        let query = message("Q", "copy t from stdin")
+        try self.send(Array(query.prefix(3)))
+        #expect(!self.trail.mayHoldRequests && !self.trail.isAtRest)
+        try self.send(Array(query.dropFirst(3)))
+        try self.trail.serverSent(message("G"))
+        #expect(!self.trail.mayHoldRequests)
+        try self.answer("I")
+        try self.send(message("P", "", "select 1"))
+        #expect(!self.trail.mayHoldRequests)
+    }
+
+    /// Answers the question with one prepared statement, which has these columns.
+    func answer(_ inquiry: inout SessionInquiry, columns: UInt8) throws {
+        let fields = ["parse", "s", "table t"].flatMap { PostgresMessage.bytes(Int32($0.utf8.count)) + $0.utf8 }
+        let rounds: [[(Unicode.Scalar, [UInt8])]] = [
+            [("1", []), ("D", [0, 3] + fields)], [("t", [0, 0]), ("T", [columns])],
+        ]
+        for replies in rounds {
+            #expect(inquiry.takeRequest() != nil)
+            for (kind, body) in replies { try inquiry.take(PostgresMessage(kind: kind, body: body)) }
+            try inquiry.take(ready("I"))
+        }
+    }
+
+    @Test func aLateAnswerGoesToTheClientAndOtherColumnsCloseTheSession() throws {
+        var old = try SessionInquiry(of: self.trail, stored: SettingNames())
+        try old.take(ready("I"))
+        try self.answer(&old, columns: 1)
+        #expect(old.clientsReplies == ready("I").bytes)
+
+        var new = SessionInquiry(restoring: try #require(old.state))
+        try new.take(PostgresMessage(kind: "1", body: []))
+        try new.take(ready("I"))
+        var same = new
+        try self.answer(&same, columns: 1)
+        #expect(same.state != nil)
+        #expect(throws: SessionInquiry.Obstacle.differs) { try self.answer(&new, columns: 2) }
+    }
+
+    @Test mutating func anUnnamedStatementThatMayHaveBeenSkippedIsNotRestored() throws {
+        try self.send(message("P", "", "select 2") + message("S"))
+        try self.trail.serverSent(message("E", "Mskipped") + ready("I").bytes)
+        var inquiry = try SessionInquiry(of: self.trail, stored: SettingNames())
+        try inquiry.take(PostgresMessage(kind: "1", body: []))
+        try inquiry.take(ready("I"))
+        #expect(throws: SessionInquiry.Obstacle.unknownStatement) {
+            try inquiry.take(PostgresMessage(kind: "t", body: [0, 0]))
+        }
+    }
+}
