@@ -68,7 +68,7 @@ help:
 	@echo "make quick-build  build the demo's and the tutorial's binary without optimization, $(QUICK)/kintsugi"
 	@echo "make build        build the optimized binary, $(BUILD)/kintsugi"
 	@echo "make install      install the binary in PREFIX/bin (/usr/local); it runs without Swift"
-	@echo "make setup        install what the README and the tutorial need: the build's libraries, and four clients"
+	@echo "make setup        install what the README and the tutorial need: the build's libraries, PostgreSQL, and four clients"
 	@echo "make test-setup   install what the tests need too, such as Redis, PostgreSQL, Chromium and Prometheus"
 	@echo
 	@echo "Targets that start nodes or make packages take the program in BINARY=PATH, except drill-broken and example."
@@ -327,7 +327,8 @@ NEWER := $(or $(NEWER_POSTGRES),$(abspath .build/postgres/bin))
 newer-postgres: test-setup $(NEEDS_FAST) $(PYTHON)
 	@test -n '$(NEWER_POSTGRES)' -o -x '$(NEWER)/postgres' || micromamba create -qy -p '$(NEWER:/bin=)' -c conda-forge postgresql=18
 	NEWER_POSTGRES='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_upgrade.py Tests/Backups/test_restore_faults.py -k 'upgrade or newer'
-	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_streams.py
+	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_streams.py Tests/Postgres/test_handovers.py \
+		Tests/Postgres/test_applications.py
 
 manual: $(NEEDS_DEBUG) $(PYTHON)
 	$(PYTHON) tools/manual/reference.py --kintsugi '$(DEBUG_PROGRAM)' --check

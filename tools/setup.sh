@@ -1,7 +1,7 @@
 #!/bin/bash
 # `setup.sh PURPOSE` quietly installs the missing libraries of the build, and the missing packages for that purpose:
 #   build        nothing more
-#   tutorial     the clients that the README and the tutorial use
+#   tutorial     the clients that the README and the tutorial use, and PostgreSQL
 #   tests        those clients, and the servers and tools that tests and measurements start; this is the default
 #   python       what a virtual environment needs
 #   clients      the client libraries of `make clients`
@@ -24,6 +24,9 @@ need_programs() {
   for pair; do
     PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
   done
+}
+need_postgres() {
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
 }
 tutorial_programs=(redis-cli:redis-tools psql:postgresql-client curl:curl openssl:openssl)
 # Headers and archives that are linked in.
@@ -66,11 +69,12 @@ elif [ "${1:-}" = systemd ]; then
   need user-mode-linux systemd kmod nfs-kernel-server
 elif [ "${1:-}" = tutorial ]; then
   need_programs "${tutorial_programs[@]}"
+  need_postgres
 elif [ "${1:-}" != build ]; then
   need_programs "${tutorial_programs[@]}" redis-server:redis-server stress-ng:stress-ng cc:gcc ip:iproute2 nft:nftables \
     sqlite3:sqlite3 fusermount3:fuse3 git:git xz:xz-utils chromium-headless-shell:chromium-headless-shell \
     promtool:prometheus haproxy:haproxy pgrep:procps dpkg-shlibdeps:dpkg-dev keepalived:keepalived
-  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
+  need_postgres
   # They read what `kintsugi connect` prints.
   need ruby-activerecord ruby-pg
   # The system's own Python: the client library comes as a package for that one.
