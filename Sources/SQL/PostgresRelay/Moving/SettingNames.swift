@@ -100,7 +100,7 @@ package struct SettingNames: Sendable {
         let isStatement = !self.context.expectsClause && !self.context.continuesString
         if isOpen, isStatement, !isLocal { self.context.hasOpenSet = true }
         if isCustom, cursor.takeAssignment() { self.insert(name) }
-        if hasOddSpelling || cursor.isLost { self.giveUp() }
+        if hasOddSpelling || cursor.isLost && isStatement { self.giveUp() }
     }
 
     /// It leaves an empty setting, which differs from none.

@@ -43,8 +43,9 @@ final class CommitGate: Sendable {
     static let timeout = Nanoseconds.seconds(10)
     static let closed = Failure("this node is no longer the primary")
     static let stalled = Failure("too few standbys answer")
-    /// When the open transactions have had their time, a handover goes on once no session has left for so long.
-    private static let moveTimeout = Nanoseconds.milliseconds(500)
+    /// When the open transactions have had their time, a handover goes on once no session has left for so long. The clients'
+    /// nodes end late transactions themselves, so this passes only if one of those nodes is stalled, or older than 0.10.0.
+    private static let moveTimeout = Nanoseconds.seconds(2)
     /// Long enough for the checkpoint that deletes a straggler's WAL.
     private static let stragglerPause = Nanoseconds.seconds(30)
     /// Less WAL is not worth reading.
@@ -95,13 +96,15 @@ final class CommitGate: Sendable {
     /// Gives the open transactions their time to end, and the sessions theirs to move. Then it closes.
     func drain() {
         self.inbox.post(.look)
-        var deadline = Instant.now + self.space.record.sessionPolicy.handoverWait + Self.moveTimeout
+        let record = self.space.record
+        let moveTimeout = record.successor == nil ? 0 : Self.moveTimeout
+        var deadline = Instant.now + record.sessionPolicy.handoverWait + moveTimeout
         var fewest = self.state.quietly { $0.sessions }
         while fewest > 0, case let now = Instant.now, now < deadline {
             guard let left = self.state.wait(atMost: deadline - now, for: { $0.sessions < fewest ? $0.sessions : nil })
             else { break }
             fewest = left
-            deadline = max(deadline, .now + Self.moveTimeout)
+            deadline = max(deadline, .now + moveTimeout)
         }
         self.close()
     }

@@ -32,7 +32,8 @@ struct SessionMove {
             self.wire.awaitInput(within(.random(in: Self.idleDelay), while: self.session.client.isWelcome))
             return try self.arrive(with: state, from: old.record.term)
         } catch {
-            self.space.logger.debug("a session cannot move to the new primary: \(error)")
+            guard self.session.client.isWelcome() else { throw error }
+            self.space.logger.info("closing a session that cannot move", metadata: ["reason": "\(error)"])
             throw error
         }
     }
