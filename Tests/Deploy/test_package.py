@@ -31,7 +31,7 @@ def handshake(ssh, host, port):
 
 def check_ports(ssh, host):
     listening = re.findall(r":(\d+) ", succeed(ssh, host, "ss --no-header --listening --tcp --numeric"))
-    assert sorted(listening) == ["7001", "7101", "7201", "7301", "7401", "7501", "7601"]
+    assert sorted(listening) == ["7001", "7101", "7201", "7301", "7401", "7501", "7601", "7801"]
     for port in 7001, 7201, 7301, 7401, 7601:
         handshake(ssh, host, port)
     for plain in [
