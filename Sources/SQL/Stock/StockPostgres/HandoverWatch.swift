@@ -4,6 +4,7 @@ import Platform
 import PostgresAccess
 import PostgresFailover
 import PostgresRelay
+import Replication
 
 /// What the sessions of one space at one node share at a planned handover.
 final class HandoverWatch: Sendable {
@@ -31,6 +32,10 @@ final class HandoverWatch: Sendable {
         weak var alarm: Alarm?
     }
 
+    /// If hundreds of idle sessions were asked at once, the open transactions would not get through in their time.
+    private static let maxInquiries = 2
+
+    private let inquiries = Locked(0)
     private let armed = Locked(Armed())
     /// The sessions wait under its lock while the first of them asks.
     private let survey = Locked<(term: Int, names: Result<SettingNames, any Error>)?>(nil)
@@ -45,6 +50,20 @@ final class HandoverWatch: Sendable {
     }
 
     func announceHandover() { self.armed.quietly { $0.alarm.take() }?.ring() }
+
+    /// Runs `inquiry` when few others are under way.
+    func inTurn<Result>(while keepWaiting: KeepWaiting, _ inquiry: () throws -> Result) throws -> Result {
+        func takeTurn(_ count: inout Int) -> Bool? {
+            guard count < Self.maxInquiries else { return nil }
+            count += 1
+            return true
+        }
+        while self.inquiries.wait(atMost: .milliseconds(100), for: takeTurn) == nil {
+            guard keepWaiting() else { throw Failure("the primary has stopped before it was asked") }
+        }
+        defer { self.inquiries.change { $0 -= 1 } }
+        return try inquiry()
+    }
 
     /// The custom settings that the database's definitions name. Throws if no session can move.
     func storedNames(of space: PostgresSpace, _ record: FailoverRecord) throws -> SettingNames {

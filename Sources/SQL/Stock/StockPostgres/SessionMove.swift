@@ -44,11 +44,12 @@ struct SessionMove {
         guard isWanted else { throw Failure("this node is stopping, or the space does not move sessions") }
         let stored = try self.space.handovers.storedNames(of: self.space, backend.record)
         var inquiry = try SessionInquiry(of: self.trail, stored: stored)
-        let state = try self.run(&inquiry, at: backend)
+        let isInTerm = { self.space.isIn(backend.record.term) }
+        let state = try self.space.handovers.inTurn(while: isInTerm) { try self.run(&inquiry, at: backend) }
         try self.wire.send(inquiry.clientsReplies)
 
         // An administrator may have ended the session since its answer, and the server then says so before it closes.
-        let keepWaiting = within(Self.timeout) { self.space.isIn(backend.record.term) }
+        let keepWaiting = within(Self.timeout, while: isInTerm)
         try backend.wire.write(PostgresMessage(kind: "X", body: []).bytes, keepWaiting)
         while let reply = try? backend.wire.readMessage(keepWaiting) {
             if reply.kind == "E" { throw reply.failure }
