@@ -99,6 +99,7 @@ import Testing
         ("select '3000000000'::int4", "22003"), ("select '2023-02-29'::date", "22008"),
         ("create role x", "0A000"), ("insert into account (nix) values (1)", "42703"),
         ("create table t(x int) partition by range (x)", "0A000"),
+        ("select group_concat(name order by id) from account", "42883"),
     ]) func refusals(_ text: String, _ code: String) throws {
         #expect { try PostgresLanguage.translate(text, Self.schema) } throws: { ($0 as? LanguageError)?.code == code }
     }
@@ -117,7 +118,7 @@ import Testing
         "create database d template other", "create database d encoding 'LATIN1'",
         "declare c binary cursor for select 1",
         "explain analyze delete from account", "set x.y from current", "set transaction snapshot '1'",
-        "select group_concat(name order by id) from account", "select now() filter (where true)",
+        "select now() filter (where true)",
         "select abs(1.5) filter (where true)",
         "select * from generate_series(distinct 1, 2)",
         "select count(*) over (order by at range '1 day' preceding) from account",
@@ -144,11 +145,11 @@ import Testing
     /// Each operand is translated once, although most functions look at its type first. The translator asks whether it is cancelled
     /// every few hundred steps.
     @Test(arguments: [
-        "concat_ws(',', ", "abs(", "round(", "array_remove('{}', ", "format(", "gcd(1.5, ", "unknown(1) + (",
+        "concat_ws(',', ", "abs(", "round(", "array_remove('{}', ", "format(", "gcd(1, ", "typeof(1) + (",
     ])
     func nestingTakesFewSteps(_ call: String) throws {
         let text = "select " + String(repeating: call, count: 14) + "x" + String(repeating: ")", count: 14)
-        let statement = try PostgresLanguage.translate(text, Self.schema) { true }
+        let statement = try PostgresLanguage.translate(text + " from elsewhere", Self.schema) { true }
         #expect(statement?.tag == "SELECT")
     }
 

@@ -18,10 +18,13 @@ final class ChildProcess {
     static let home = "/proc/self/fd/3"
 
     private let process: Subprocess
-    private var id: pid_t { self.process.id }
+    var id: pid_t { self.process.id }
 
-    init(_ arguments: [String], input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
-        let environment = ["PATH=/usr/bin:/bin", "LC_ALL=C", "PGOPTIONS=" + AdminSession.options]
+    /// - Parameter logsIn: it is a tool that connects as the node. A server must not get those options, because it would
+    ///   pass them on in its clients' connections to other servers.
+    init(_ arguments: [String], logsIn: Bool, input: Int32, output: Int32, errors: Int32? = nil, home: Int32) throws {
+        var environment = ["PATH=/usr/bin:/bin", "LC_ALL=C"]
+        if logsIn { environment.append("PGOPTIONS=" + AdminSession.options) }
         do {
             self.process = try Subprocess(
                 arguments, environment: environment, descriptors: [input, output, errors ?? output, home],
@@ -68,9 +71,10 @@ final class ChildProcess {
         return (switches + times).compactMap { Int($0) }.reduce(0, &+)
     }
 
-    private var children: [pid_t]? {
-        guard self.isRunning else { return [] }
-        return Self.text(of: self.id, "task/\(self.id)/children")?.fields(" ").compactMap { pid_t($0) }
+    private var children: [pid_t]? { self.isRunning ? Self.children(of: self.id) : [] }
+
+    static func children(of process: pid_t) -> [pid_t]? {
+        Self.text(of: process, "task/\(process)/children")?.fields(" ").compactMap { pid_t($0) }
     }
 
     static func text(of process: pid_t, _ file: String) -> String? {
