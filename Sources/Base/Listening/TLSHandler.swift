@@ -40,6 +40,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Bytes that the other side had this one send, by asking for new keys, while it read nothing.
     private var unasked = 0
 
+    /// A connection whose TLS handshake takes longer is closed.
     package static let patience = TimeAmount.seconds(10)
     /// Plain bytes that are encrypted at once.
     private static let pieceBytes = 64 << 10

@@ -14,8 +14,10 @@ package struct LoginThrottle: Sendable {
     package static let maxFailuresOfUser = 128
     /// Of one address in a window. Each user counts only up to its own limit.
     package static let maxFailuresOfAddress = 4 * maxFailuresOfUser
+    /// Wrong passwords are counted for this many addresses. Further addresses share one count.
     package static let maxAddresses = 4096
-    /// Pairs of an address and a user.
+    /// Wrong passwords are counted for this many pairs of an address and a user. Further users have only the count of
+    /// their address.
     package static let maxClients = 16_384
     /// Longer than any user's name.
     private static let maxNameBytes = 64

@@ -5,6 +5,7 @@ package enum AuthorityRequest: Codable, Equatable, Sendable {
     case create
     case rotate(overlapSeconds: Int)
 
+    /// `ca rotate` refuses a longer overlap of the old and the new authority.
     package static let maxOverlapSeconds = 366 * 86_400
 
     init(words: [String]) throws(AdminError) {

@@ -32,6 +32,7 @@ extension Source {
 struct PendingMoments: Sendable {
     /// A stream that is further behind the others does not hold them back.
     static let maxLag = Nanoseconds.seconds(10)
+    /// This many moments that the archive has yet to reach are kept. The oldest is dropped.
     private static let maxCount = 64
 
     private struct Place {

@@ -20,6 +20,7 @@ package struct Uploader: Sendable {
     private static let patience = Nanoseconds.seconds(10)
     /// With more chains, only some batches have the index.
     private static let smallIndex = 64
+    /// The archive remembers this many ended periods of shards and databases. Older ones cannot be restored.
     private static let maxClosedChains = 10_000
 
     /// As the target has it.

@@ -141,7 +141,9 @@ package struct CrashLedger: Equatable, Sendable {
 
     package static let banLength = Nanoseconds.seconds(3600)
     package static let banLengthForMemory = Nanoseconds.seconds(600)
+    /// The catalog keeps this many crashes. The oldest are forgotten.
     static let maxCrashes = 256
+    /// The catalog keeps this many halted or skipped commands. The oldest are forgotten.
     static let maxCases = 1000
 
     /// Both oldest first.

@@ -95,7 +95,11 @@ package struct TailLedger: Equatable, Sendable {
         case lacks(name: String, NodeID)
     }
 
+    /// The latest quarantine entries are listed, up to this number. Older files stay on disk, unlisted.
     package static let maxItems = 1000
+    /// This many ended command streams are remembered. Commands of older streams count as answered. If a former primary
+    /// returns with such commands, its loss stays "up to N" until their nodes restart. Until then it keeps its copy,
+    /// and the space keeps its strategy.
     package static let maxStreamEnds = 8192
     /// In place of a file's node: the last copy is gone. The record stays for its count.
     package static let nobody = NodeID(0)

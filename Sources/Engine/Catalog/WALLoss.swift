@@ -2,7 +2,7 @@ package import Replication
 
 /// What a failover of PostgreSQL cost, under `primary-backup` or after damage.
 package struct WALLoss: Equatable, Sendable {
-    /// For each space and node.
+    /// Each node keeps the WAL beyond a fork for this many failovers of a space. The oldest is forgotten.
     package static let maxQuarantined = 16
 
     /// In which the new primary began to serve.

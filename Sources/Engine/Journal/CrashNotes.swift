@@ -7,6 +7,7 @@ package import Replication
 /// The folder of crash notes in a data directory. Notes are not synced: without one, a replica only proves less.
 package struct CrashNotes {
     static let folder = "crashes"
+    /// A node keeps this many crash notes. The oldest are forgotten.
     private static let maxNotes = 64
 
     package static let advice =

@@ -10,6 +10,8 @@ package import Replication
 struct SnapshotLoans {
     /// One for the schedule, and one for a space that needs a base at once.
     private static let maxLoans = 2
+    /// A snapshot is kept for this long after its last read, and only while the disk has room. Its base is then tried
+    /// again.
     private static let idleLimit = Nanoseconds.seconds(120)
 
     private struct Loan {

@@ -9,7 +9,7 @@ package protocol CountingServer {
 }
 
 enum ClientCensus {
-    /// A report is sent every second.
+    /// A report, which is sent every second, has this many pairs of user and protocol. The smallest are left out.
     private static let maxRows = 100
 
     /// The largest counts first.

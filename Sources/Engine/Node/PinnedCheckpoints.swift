@@ -20,6 +20,8 @@ struct PinnedCheckpoints {
 
     /// Longer than a backup waits for one space.
     static let lease = Nanoseconds.seconds(900)
+    /// A node keeps the checkpoints of this many backups, and none on a nearly full disk. The caches of further backups
+    /// are saved as of another moment.
     private static let maxMoments = 4
 
     /// Oldest first.

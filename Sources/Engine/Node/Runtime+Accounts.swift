@@ -17,6 +17,7 @@ struct AuditBacklog {
 
 /// Enforces the catalog's users and keys at this node, as `AccessFollower` decides.
 extension Runtime {
+    /// This many audit events of each kind may wait at a node. The oldest are dropped.
     private static let maxPendingAuditEvents = 256
 
     var authenticator: Authenticator { self.configuration.authenticator }

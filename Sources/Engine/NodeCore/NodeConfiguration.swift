@@ -45,7 +45,8 @@ package struct NodeConfiguration: Sendable {
     package var checkpointBytes = 64 << 20
     /// Bytes of log in memory, of the cache's group, beyond which no entry is taken in.
     package var maxLogBytes = 1 << 30
-    /// The same of the system group, whose entries are few.
+    /// The log of the system group, whose entries are few, has this limit. Beyond it, incident reports wait on their
+    /// node.
     package var maxSystemLogBytes: Int { min(self.maxLogBytes, 64 << 20) }
     /// Bytes of log that wait for a sick disk: beyond half of it the group goes on in memory alone.
     package var maxUnwrittenBytes = 64 << 20
@@ -64,13 +65,15 @@ package struct NodeConfiguration: Sendable {
     package var maxOvershoot = 0
     /// Bytes of state past which nothing more is applied or read back: the process could not hold it.
     package var memoryCeiling = Int.max
-    /// Commands and bytes of this node's stream that may wait for their outcome.
+    /// This many commands and bytes of this node's stream may wait for their outcome. Further clients wait, and get
+    /// `BUSY` after `requestTimeout`.
     package var maxOutstandingCommands = 131_072
     package var maxOutstandingBytes = 64 << 20
     /// Bytes of a command that enters the log. At worst it has an entry, and a frame between nodes, to itself: a frame has to
     /// hold it, and a segment of the usual size too.
     package var maxCommandBytes = 14 << 20
-    /// Bytes of requests that may wait for room, in all groups.
+    /// Requests of this many bytes may wait for room, in all groups. Further ones are refused with `BUSY`, S3's
+    /// `SlowDown` or a SQL error.
     package var maxQueuedBytes = 1 << 30
     /// Reads that may wait for an index.
     package var maxWaitingReads = 131_072

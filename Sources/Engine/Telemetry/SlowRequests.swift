@@ -4,6 +4,7 @@ package import AdminAPI
 package struct SlowRequests: Sendable {
     /// Quicker requests are not kept. It is also where Redis's slow log begins.
     package static let thresholdNanoseconds: UInt64 = 10_000_000
+    /// This many of the slowest requests within `memorySeconds` are listed.
     package static let maxListed = 10
     private static let periodSeconds = 300
     private static let memorySeconds = 3600

@@ -1,5 +1,7 @@
 /// Notices stay in memory until their command ends, and a script can change a long key millions of times.
 extension CacheMachine {
+    /// The keyspace events of one command or script take at most this much, counting the key and `bytesPerNotice` for
+    /// each. The rest are left out, and clients that subscribe to such events are disconnected.
     private static let maxKeyNoticeBytes = 128 << 20
     private static let bytesPerNotice = 48
 

@@ -25,6 +25,7 @@ package struct RESPParser {
     /// Whether `arguments` are ranges of `unquoted`, not of the input.
     package private(set) var isUnquoted = false
 
+    /// A longer inline request is a protocol error, unless the end of its line has already arrived.
     private static let maxInline = 64 << 10
     /// How a client of TLS begins.
     private static let handshake: (UInt8, UInt8) = (0x16, 0x03)

@@ -121,7 +121,7 @@ final class RedisConnection: ChannelInboundHandler {
     /// Bytes of a transaction's watched keys, and of its commands: together one command's.
     static let maxWatchedBytes = 1 << 20
     static let maxTransactionBytes = RESPParser.maxCommandBytes - (2 << 20)
-    /// What the node may have of its requests at once.
+    /// The node stops reading from a client that has this many requests, or bytes of requests, in flight.
     private static let maxAsked = Asked(count: 8192, bytes: 8 << 20)
     /// Bytes that are gathered before they are handed to the channel.
     static let flushBytes = 256 << 10

@@ -11,7 +11,7 @@ package struct RedisCopy: Sendable {
     let moment: UInt64?
     private let channel: any Channel
     private let mark: [UInt8]
-    /// In which the client has to take what it is sent.
+    /// The connection is closed if the export's client reads nothing for this long.
     private static let patience = TimeAmount.seconds(60)
 
     init(_ channel: any Channel, of moment: UInt64?) {

@@ -18,7 +18,7 @@ struct Subscription: Hashable, Comparable {
 struct Subscribers {
     /// A subscriber's messages that wait for it to read them.
     static let maxUnsentBytes = 32 << 20
-    /// Of a channel or pattern, and of the names in one command of the log.
+    /// A channel or pattern, and all names in one command of the log, have at most this many bytes.
     static let maxNameBytes = 13 << 20
 
     /// In the order in which they came.

@@ -5,6 +5,8 @@ import Synchronization
 /// Limits the new chunks that wait in memory for this node's disk. Writers wait only for a majority, so they outrun a disk
 /// that is slow or hangs. The node fetches later what it has refused.
 package final class ChunkBacklog: Sendable {
+    /// New chunks of `files.memory` bytes, and at least of this many, may wait for a node's disk. Beyond that, the
+    /// other holders store them, and the node fetches them later. If too few store them, the client gets 503.
     static let minBytes = 64 << 20
 
     private let maxBytes: Int

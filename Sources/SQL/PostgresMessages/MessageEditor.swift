@@ -1,6 +1,6 @@
 /// Replaces messages of PostgreSQL's protocol in a stream that is cut anywhere.
 package struct MessageEditor: Sendable {
-    /// Of a message's body. The rest is not looked at.
+    /// Only this much of a message's body is searched, for example for `NOLOGIN` and keepalive settings.
     package static let maxInspectedBytes = 64 << 10
 
     /// The beginning of a message that cannot be judged yet.

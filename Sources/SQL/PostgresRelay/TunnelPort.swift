@@ -58,6 +58,7 @@ package final class TunnelPort: Sendable {
     /// Returns nil to refuse, or else what serves the connection.
     package typealias Handler = @Sendable (TunnelRequest) -> ((Wire) throws -> Void)?
 
+    /// Further connections from other nodes are closed, as is one whose handshake exceeds `handshakeTimeout`.
     private static let maxConnections = 4096
     private static let handshakeTimeout = Nanoseconds.seconds(3)
     private static let contexts = (

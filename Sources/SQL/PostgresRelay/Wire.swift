@@ -6,6 +6,7 @@ package import TLS
 
 /// A connected socket, possibly encrypted, for one thread at a time. Only the calls that take a `KeepWaiting` block.
 package final class Wire {
+    /// A connection buffers this much in each direction. Beyond it, the sender waits.
     private static let bufferBytes = 128 << 10
     private static let maxKeptBytes = 32 << 10
     package static let streamType = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)

@@ -11,7 +11,9 @@ final class SpaceWatch: Sendable {
     private static let second: UInt64 = 1_000_000_000
     private static let probeInterval = 3 * second
     private static let probeMilliseconds = 2000
+    /// If a space that is being saved is silent for this long, the backup is incomplete.
     private static let silenceSeconds: UInt64 = 25
+    /// A cache or a `postgres` space that has a leader may be silent for this long instead.
     private static let preparationSeconds: UInt64 = 600
     /// As long as a failover may take.
     private static let retryWindow = 20 * second

@@ -49,6 +49,7 @@ package struct Manifest: Codable, Sendable {
         }
     }
 
+    /// A larger manifest fails the backup.
     static let maxBytes = 256 << 20
     private static let magic = Array("KINTSUGI-BACKUP".utf8)
     private static let logicalFormat: UInt8 = 1

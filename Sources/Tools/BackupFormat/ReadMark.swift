@@ -2,6 +2,7 @@ import ByteText
 
 /// `reading.ID.EXPIRY.READER`, an empty object that keeps a backup from being deleted. Times are seconds since 1970.
 package struct ReadMark: Equatable, Sendable, CustomStringConvertible {
+    /// A backup may be pruned if its reader has not renewed the mark for this long.
     package static let lifetimeSeconds: UInt32 = 600
     /// A time further ahead was set by a wrong clock, and must not suspend retention.
     private static let maxAheadSeconds = 86_400

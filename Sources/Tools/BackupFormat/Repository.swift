@@ -2,7 +2,7 @@
 package struct Repository {
     let store: any ObjectStore
     package let seal: Seal
-    /// Of batches.
+    /// Pruning, a replay and `verify` list this many names of batches at once.
     package var namesPerPage = 50_000
 
     package init(_ store: any ObjectStore, seal: Seal) {

@@ -1,5 +1,6 @@
 /// Objects that are transferred at once, and so are in memory together.
 package enum Wave {
+    /// At most this many chunks, batches or packs are transferred at once.
     package static let maxObjects = 32
     /// Small ones share objects.
     package static let maxChunks = maxObjects * ChunkObject.maxMembers

@@ -2,6 +2,7 @@ import NIOCore
 
 /// The console's connections, other than its viewers. At the limit an old one makes room, so that a probe always gets in.
 final class Connections {
+    /// A node keeps this many connections besides those of viewers. Beyond it the oldest is closed, an idle one first.
     static let limit = 256
 
     /// Oldest first.

@@ -102,7 +102,9 @@ struct KernelInodes {
     static let contestLength = Nanoseconds.seconds(5)
     /// A caller that has made no lookup so long after a refusal has no name to look up.
     static let lookupTimeout = Nanoseconds.seconds(1)
+    /// Beyond this many, contested names are forgotten, and a call that loses two races gets `ESTALE`.
     private static let maxContests = 4096
+    /// The mount watches this many names that it has just removed for reuse by others. Further ones are not watched.
     private static let maxDepartures = 65536
 
     private var inodes: [UInt64: Inode] = [:]

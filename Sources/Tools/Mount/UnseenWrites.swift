@@ -1,6 +1,8 @@
 /// The bytes of a file that were written through another of the kernel's inodes, and that this inode's pages may lack.
 /// The kernel writes a mapped page back whole, which would undo them.
 struct UnseenWrites {
+    /// At most this many written ranges are kept for a kernel inode that has not read them again. Beyond that, writing
+    /// back a page that was mapped before them fails with `EIO`.
     static let maxRanges = 16384
 
     private var exact = RangeSet<UInt64>()

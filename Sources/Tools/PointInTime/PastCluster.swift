@@ -45,6 +45,7 @@ package final class PastCluster {
     /// Checkpoints are a minute apart while clients write.
     private static let comparedTime = Nanoseconds.seconds(90)
     private static let chunksPerPage = 4096
+    /// `recover --from` names this many damaged objects of a bucket. `files check` names all.
     private static let namedObjects = 10
 
     package private(set) var node = NodeID(1)

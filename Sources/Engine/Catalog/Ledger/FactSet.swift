@@ -81,6 +81,8 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
 
 /// The facts in the ledger, in a report to it, or waiting on a node.
 package struct FactSet: Equatable, Sendable {
+    /// Beyond each of these three limits, the oldest facts are dropped, closed ones first. An open incident then lacks
+    /// them. Availability keeps their refusals and waits, and counts their outages as unmeasured.
     static let maxConditions = 1024
     static let maxInterruptions = 8192
     static let maxFailovers = 4096

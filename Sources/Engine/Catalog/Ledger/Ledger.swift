@@ -33,6 +33,7 @@ package struct Ledger: Equatable, Sendable {
         var writes: UInt64 = 0
     }
 
+    /// Beyond this many closed incidents, the oldest are dropped.
     static let maxIncidents = 10_000
     /// In all closed incidents together.
     static let maxListedFailovers = 32_000

@@ -17,6 +17,7 @@ public struct ClientConnection: Sendable, Hashable {
 
 /// The connections to one floating address. They are kept as on the wire, so that the core loop only copies them.
 public struct ClientList: Sendable, Equatable {
+    /// At most this many connections to the floating address are reset after a move. The others are not reset.
     public static let maxConnections = 65_536
 
     /// The floating address: 4 or 16 bytes, in network order.

@@ -266,7 +266,8 @@ package final class ClientDesk: CorePart {
 ///
 /// Whose turn it is not waits at its client, with what that client sent behind it.
 extension ClientDesk {
-    /// Of large writes under way; one goes alone, whatever it has.
+    /// Writes of 1 MiB or more may have this many bytes in flight, but a single one may be larger. Further ones wait
+    /// their turn, and smaller writes overtake them.
     private static let maxLargeBytes = 4 << 20
 
     /// Whether a write may go into the stream beside the large ones there.

@@ -26,6 +26,7 @@ package final class WriteHolds: CorePart {
         var led: [(group: GroupID, term: Term)] = []
     }
 
+    /// This many holds of writes can exist at once. The spaces that cannot join a hold are saved as of another moment.
     private static let maxHolds = 8
     private static let reservation = Nanoseconds.seconds(1)
 

@@ -336,7 +336,7 @@ package final class TailKeeper: CorePart {
 /// Every node keeps a copy of every file of the quarantine that holds a lost write, so the writes outlive the disk, and the
 /// membership, of the node that lost them. A node fetches one file at a time, and tells the catalog when its copy is durable.
 extension TailKeeper {
-    /// A log holds no more than this that is not agreed.
+    /// A log holds no more than this that is not agreed. A larger quarantine file stays on its own node only.
     private static let maxTailBytes: UInt64 = 1 << 30
 
     /// The files that must be on the disk.

@@ -26,7 +26,8 @@ extension AccessTime {
 struct AccessTracking {
     /// A `KeyReference` and the u8 frequency.
     static let hintBytes = KeyReference.bytes + 1
-    /// Between two calls of `takeHints`. Further ones are dropped.
+    /// At most this many hints are kept between two calls of `takeHints`. Further ones are dropped, which makes LRU and
+    /// LFU less exact.
     static let maxHints = 4096
 
     /// The policy is LRU or LFU.

@@ -31,7 +31,9 @@ private struct VictimSearch {
 /// Like Redis, the leader evicts the best of `maxmemory-samples` keys. It takes its samples in table order, which the hash makes
 /// random, so every key is considered once per round.
 extension CacheMachine {
+    /// One eviction entry has at most this many victims. Further entries follow if more must go.
     private static let maxVictims = 4096
+    /// A larger `maxmemory-samples` acts as this number.
     private static let maxSamples = 64
     /// Victims that are picked from one pool of samples.
     private static let victimsPerPool = 16

@@ -33,7 +33,8 @@ struct DefinitionChange {
 /// `adopt` has u64 the version, and then the key and value of each other record.
 extension CacheMachine: ShardState {
     static let versionKey: [UInt8] = [2]
-    /// They travel between the shards in one command.
+    /// The functions and settings of a sharded cache have at most this size, because they travel between the shards in
+    /// one command.
     private static let maxDefinitionBytes = 8 << 20
 
     package var definitionsQuery: [UInt8] { CommandCoding.encode(.definitions, []) }

@@ -13,6 +13,7 @@ struct DenialLog {
         var at = NIODeadline.now()
     }
 
+    /// `ACL LOG` keeps this many entries on each node. The oldest are dropped.
     private static let maxEntries = 128
     /// Newest first.
     private var entries: [Entry] = []

@@ -2,6 +2,8 @@ import NIOCore
 
 /// A local request whose answer is about to change, as during an election. Its connection waits with it.
 struct HeldRequest {
+    /// A request waits this long for a master, or for the space of its user name. Then no master is named, or the login
+    /// gets `WRONGPASS`, or `LOADING` while the node starts.
     static let patience = TimeAmount.milliseconds(500)
 
     fileprivate let connection: RedisConnection

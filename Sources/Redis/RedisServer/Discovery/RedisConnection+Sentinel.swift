@@ -4,8 +4,10 @@ import Replication
 
 /// The Sentinel port. It needs no password, so it has a short list of commands, none of which reaches a space.
 extension RedisConnection {
+    /// A Sentinel client that subscribes to more channels, or to a longer name, gets an error.
     static let maxSentinelChannels = 64
     static let maxSentinelChannelBytes = 128
+    /// A Sentinel client with more unread replies is disconnected.
     private static let maxSentinelUnsentBytes = 1 << 20
 
     private var serviceName: String { self.server.discovery.sentinel?.name ?? "" }

@@ -35,6 +35,7 @@ struct Tracking {
 
 /// Client-side caching. Texts as in Redis 7.4.
 extension RedisConnection {
+    /// A client that asks for more `BCAST` prefixes, or for a longer one, gets an error.
     private static let maxPrefixes = 256
     private static let maxPrefixBytes = 1024
 

@@ -2,6 +2,7 @@ package import Replication
 
 /// What a writer of chunks knows of the nodes' disks. A node of which it knows nothing counts as having room.
 package struct NodeRooms: Sendable {
+    /// A node's report of its room is forgotten after this time. The node then counts as having room.
     private static let lifetime = Nanoseconds.seconds(5)
     private var reports: [NodeID: (room: DiskRoom, at: Instant)] = [:]
 

@@ -23,6 +23,8 @@ package struct FeedQuestion: Hashable, Sendable {
     /// At most one is a listing.
     package var wants: [FeedWant]
 
+    /// A mount asks for at most this many names in one question, of which one may be a listing. A larger question is
+    /// refused.
     package static let maxWants = 32
 }
 

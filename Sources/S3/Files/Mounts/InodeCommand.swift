@@ -87,6 +87,7 @@ package enum InodeCommand: Hashable, Sendable {
     case rename(key: [UInt8], to: [UInt8], mayReplace: Bool, directory: UInt64? = nil, newDirectory: UInt64? = nil)
 
     package static let maxReleased = 1000
+    /// One entry claims at most this many open files. A mount's report of more takes several entries.
     static let maxClaims = 128
 
     var feature: Feature {

@@ -13,6 +13,7 @@ struct BucketPolicy {
         fileprivate var isForObjects: Bool { self == .getObject || self == .getObjectVersion }
     }
 
+    /// A longer policy is refused with 400.
     static let maxBytes = 20 << 10
 
     /// Patterns of keys. The bucket itself has the empty key.

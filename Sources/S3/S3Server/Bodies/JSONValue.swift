@@ -9,6 +9,7 @@ enum JSONValue: Equatable, Decodable {
     case array([JSONValue])
     case object([String: JSONValue])
 
+    /// A policy that is nested more deeply is refused with 400.
     private static let maxDepth = 8
 
     /// Nil also if an object has a name twice: the decoder would silently drop one of the values.

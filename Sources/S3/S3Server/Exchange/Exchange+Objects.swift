@@ -162,7 +162,7 @@ extension Exchange {
         try await self.answer(tags == nil ? .noContent : .ok)
     }
 
-    /// Attempts to change an object's metadata.
+    /// A change of an object's tags or ACL is attempted this often, and then fails with 503.
     private static let maxAmendments = 20
 
     func changeMetadata(_ name: String, to value: String?, in bucket: Bucket) async throws {

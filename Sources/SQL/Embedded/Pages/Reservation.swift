@@ -26,6 +26,7 @@ package struct Reservation: Equatable, Sendable {
         package init(tenure: UInt64, epoch: UInt64) { (self.tenure, self.epoch) = (tenure, epoch) }
     }
 
+    /// The names of the sequences that have reserved numbers take at most this much. More is refused with `54000`.
     package static let maxBytes = 1 << 20
 
     package var owner = Owner(tenure: 0, epoch: 0)

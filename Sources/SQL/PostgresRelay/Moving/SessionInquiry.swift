@@ -22,6 +22,7 @@ package struct SessionInquiry: Sendable {
         case restoring, listing, describing, describingUnnamed, done
     }
 
+    /// A session with more state than this is closed at a handover, instead of being moved.
     private static let maxBytes = 4 << 20
 
     /// Replies to the client's own last bytes, which it still has to get.

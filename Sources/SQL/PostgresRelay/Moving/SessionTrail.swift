@@ -13,6 +13,7 @@ package struct SessionTrail: Sendable {
         case unknown
     }
 
+    /// A session with a longer statement or value to restore is closed at a handover, instead of being moved.
     private static let maxKeptBytes = 64 << 10
     /// The OID of `set_config`, as a `FunctionCall` has it.
     private static let setConfig = PostgresMessage.bytes(2078)

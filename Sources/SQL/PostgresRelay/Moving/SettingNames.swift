@@ -18,6 +18,7 @@ package struct SettingNames: Sendable {
         var continuesString: Bool { self.followsBlank && self.lead == (UInt8(ascii: "|"), UInt8(ascii: "'")) }
     }
 
+    /// A session with more names of custom settings is closed at a handover, instead of being moved.
     package static let maxNames = 256
     private static let maxNameBytes = 200
     /// How far it reads beyond a keyword.

@@ -3,6 +3,7 @@ import SQLText
 /// The line of JSON before a dump. It has what `pg_dump` leaves out: roles, their memberships and settings, the grants on the
 /// database, and the names of the promised slots. The backup format page describes it.
 package struct DumpHeader: Sendable {
+    /// The restore is refused if the backup's roles, memberships and settings take more.
     package static let maxBytes = 16 << 20
     /// The SQLSTATE of an import that has failed without storing anything.
     package static let refusalCode = "55000"

@@ -48,7 +48,9 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
 
     /// A copy that is more timelines behind is cloned.
     package static let maxAncestors = 64
+    /// WAL beyond a fork is counted for this many failovers. The oldest are forgotten.
     package static let maxLosses = 1000
+    /// If a standby's replay is further behind, `status` names the standby, and `transfer` refuses it.
     private static let toleratedReplayLag: LSN = 64 << 20
 
     /// Counts the commands that took effect.

@@ -31,6 +31,7 @@ struct Witness: Sendable {
     private static let patience = Nanoseconds.seconds(15)
     /// For a copy that has found itself hung already.
     private static let patienceWithHung = Nanoseconds.seconds(4)
+    /// A failover waits at most this long for a copy that replays. The successor is then chosen without that copy.
     private static let longestWait = Nanoseconds.seconds(600)
     /// After a power cut, the other nodes get this long to appear.
     private static let startUp = Nanoseconds.seconds(3)

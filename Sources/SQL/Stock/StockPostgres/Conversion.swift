@@ -12,7 +12,7 @@ import Replication
 struct Conversion {
     private static let home = ChildProcess.home
     private static let data = Self.home + "/data"
-    /// For a program that writes nothing.
+    /// The upgrade is abandoned if a program of its check or conversion writes nothing for this long.
     private static let silenceLimit = Nanoseconds.seconds(600)
 
     private let space: PostgresSpace

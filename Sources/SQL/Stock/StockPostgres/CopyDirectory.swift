@@ -14,6 +14,7 @@ struct CopyDirectory: Sendable {
     }
 
     static let serverPort = 5432
+    /// `postgres.log` is rotated at this size, and one older file is kept.
     private static let maxLogBytes = 16 << 20
 
     let parent: String

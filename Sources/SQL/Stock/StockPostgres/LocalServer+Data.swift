@@ -13,6 +13,8 @@ import SQLText
 extension LocalServer {
     private static let data = ChildProcess.home + "/data"
     private static let newData = ChildProcess.home + "/data.new"
+    /// A clone or a rewind that receives nothing for this long is ended, and the copy is cloned. Each further attempt
+    /// waits twice as long.
     private static let fetchSilence = Nanoseconds.seconds(60)
 
     func initialize(_ keepWaiting: @escaping KeepWaiting) throws {

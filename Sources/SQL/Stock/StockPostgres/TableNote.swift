@@ -12,6 +12,8 @@ package enum TableNote {
     /// PostgreSQL keeps only the number of a dropped column.
     case droppedColumn(Int, transaction: UInt32, table: String)
 
+    /// A base counts the rows of tables up to this size, for `countingTime` in all. In other tables, a `DELETE` of the
+    /// last few rows is not listed as an event.
     private static let maxCountedBytes = 8 << 20
     private static let countingTime = Nanoseconds.seconds(5)
 

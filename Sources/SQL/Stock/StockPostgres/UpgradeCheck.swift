@@ -7,6 +7,7 @@ import Replication
 
 /// Finds what stands in the way of an upgrade at this node, on a thread of its own, while the space serves.
 struct UpgradeCheck: Sendable {
+    /// Each node lists this many obstacles, and as many losses. The rest are only counted.
     private static let maxFindings = 20
     private static let maxFindingBytes = 400
     /// An empty database with its WAL.

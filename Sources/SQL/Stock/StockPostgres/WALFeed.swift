@@ -15,6 +15,7 @@ final class WALFeed: @unchecked Sendable {
     private static let patienceForQuorum = Nanoseconds.milliseconds(300)
     /// A longer record leaves a gap.
     private static let maxRecordBytes = 256 << 20
+    /// Events can name this many tables of a space. Events of the others are not listed.
     static let maxTables = 10_000
 
     private let isBusy = Atomic(false)

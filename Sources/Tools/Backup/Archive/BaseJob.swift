@@ -8,6 +8,7 @@ import Replication
 
 /// One backup of bases. A stream that cannot be read is named in the manifest, and does not cost the others.
 struct BaseJob {
+    /// The backup is incomplete if the base of one shard or database fails this often.
     private static let maxAttempts = 3
     /// For a checkpoint of a large cache, and for PostgreSQL's.
     private static let preparationTime = Nanoseconds.seconds(600)

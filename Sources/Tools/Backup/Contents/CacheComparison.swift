@@ -26,6 +26,7 @@ struct CacheComparison {
 
     /// How far a node's clock may be behind the time by which keys expire.
     private static let clockMarginMilliseconds: UInt64 = 2000
+    /// An import or a restore fails if more keys than this differ afterwards.
     private static let maxDifferences = 1_000_000
     private static let maxStrings = 40 * CacheConnection.keysPerCommand
     /// PEXPIRETIME's answer for a key that does not exist.

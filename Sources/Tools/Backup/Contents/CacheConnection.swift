@@ -18,6 +18,7 @@ final class CacheConnection {
 
     /// In which a batch has to be answered.
     private static let timeout: UInt64 = 60_000_000_000
+    /// A batch of an import or a restore ends at this many bytes, or at `batchCommands` commands.
     private static let batchBytes = 1 << 20
     private static let batchCommands = 1000
     /// Of MSET and MGET. A command costs a node far more than a further key.

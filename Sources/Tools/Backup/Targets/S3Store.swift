@@ -11,10 +11,12 @@ import TLS
 ///
 /// A proxy may answer in the server's place, with any status. So an answer that is not plainly S3's counts only if a listing agrees.
 final class S3Store: ObjectStore, Sendable {
+    /// A failed request is retried for this long. The command or the scheduled backup then fails.
     private static let retrySeconds = 180
     private static let maxPauseMilliseconds = 20_000
     /// For a server that has never answered, since its address is probably wrong.
     private static let firstAttempts = 5
+    /// An attempt ends after this much silence.
     private static let timeoutMilliseconds = 20_000
     private static let maxResponseBytes = 256 << 20
 

@@ -10,6 +10,7 @@ final class WatchedStore: ObjectStore, @unchecked Sendable {
     private static let grace = 2 * second
     /// A listing takes many requests.
     private static let listingFactor: UInt64 = 10
+    /// If this many calls of one process hang in a target, further calls fail at once.
     private static let maxHanging = 4
     /// Calls that were left behind and have not returned, by location. Each holds a thread and up to a wave.
     private static let hanging = Mutex<[String: [Signal]]>([:])

@@ -30,6 +30,7 @@ package struct ArchiveAudit {
         case contents
     }
 
+    /// An archive has at most this many notes of damaged batches. Only `verify` names the other holes.
     private static let maxNotes = 1000
 
     private typealias Damage = (numbers: ClosedRange<UInt64>, cause: String)

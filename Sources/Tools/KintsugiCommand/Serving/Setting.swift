@@ -312,6 +312,7 @@ enum Setting: String, CaseIterable, Sendable {
         return range.contains(value) ? nil : "is outside \(range.lowerBound) to \(range.upperBound)"
     }
 
+    /// A setting with more host names, such as `tls-names`, is refused.
     private static let maxHosts = 64
 
     static func hosts(_ text: String) -> [String]? {

@@ -286,6 +286,7 @@ final class Translator {
     private static let maxSteps = 2_000_000
     /// Of one expression's SQL, and of all that is produced along the way.
     private static let maxBytes = 32 << 20
+    /// A `WITH` query counts toward this total at each use. A statement that exceeds it fails with `54001`.
     private static let maxTotalBytes = 256 << 20
 
     /// Counts SQL that is produced. What stands twice in its translation grows exponentially where it is nested.

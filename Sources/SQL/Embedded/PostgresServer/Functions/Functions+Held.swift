@@ -3,6 +3,8 @@ import Database
 /// Rows that one part of a statement leaves for its other parts: those of a query or a write in WITH, by its number, and those
 /// that a table had before it was written, by the table's name.
 struct HeldRows {
+    /// The rows that pass between the parts of a writing `WITH` take at most this much, counting 24 bytes for each
+    /// value plus its text. More is refused with `54000`.
     private static let maxBytes = 256 << 20
 
     /// Row after row.

@@ -5,6 +5,7 @@ import SQLText
 /// A regular expression of a client's, as PostgreSQL reads most of them. It gives up where a text takes it too many steps: such
 /// an expression comes with a search field of a web page, and would else keep a core busy for ever.
 final class Pattern {
+    /// A match that takes more steps fails with `54001`.
     private static let maxSteps: UInt32 = 2_000_000
     /// For the places that one match may have to go back to.
     private static let maxBytes: UInt32 = 64 << 20
