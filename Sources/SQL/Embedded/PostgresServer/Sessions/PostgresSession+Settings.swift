@@ -67,11 +67,9 @@ extension PostgresSession {
             !["user", "database", "replication", "options"].contains($0.key) && !$0.key.startsExactly(with: "_pq_.")
         }
         .sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
-        for (name, value) in given {
-            do { try self.settings.set(name, value) } catch let error as PostgresError {
-                // Poolers and tools bring names of their own; a value that means something else here is told.
-                guard error.code == "42704" else { throw error }
-            }
+        // Poolers and tools bring names that mean nothing here. Those are ignored, but a wrong value is refused.
+        for (name, value) in given where Settings.isKnown(name) {
+            try self.settings.set(name, value)
         }
         self.settings.begin()
         self.settingsChanged([])

@@ -73,6 +73,12 @@ struct Settings {
         "max_identifier_length", "lc_collate", "lc_ctype", "block_size", "max_index_keys",
     ]
 
+    /// A name with a dot is a custom setting, which a client may invent.
+    static func isKnown(_ name: String) -> Bool {
+        let name = name.lowercased()
+        return Self.defaults[name] != nil || Self.fixed.contains(name) || name.contains(".")
+    }
+
     func value(_ name: String) -> String? {
         switch name {
         case "session_authorization": self.user
@@ -88,9 +94,7 @@ struct Settings {
         guard !Self.fixed.contains(name) else {
             throw PostgresError("55P02", "parameter \"\(name)\" cannot be changed")
         }
-        guard Self.defaults[name] != nil || name.contains(".") else {
-            throw PostgresError(LanguageError.noSetting(name))
-        }
+        guard Self.isKnown(name) else { throw PostgresError(LanguageError.noSetting(name)) }
         func refuse(_ reason: String) -> PostgresError {
             PostgresError("22023", "invalid value for parameter \"\(name)\": \"\(value ?? "")\"", hint: reason)
         }
