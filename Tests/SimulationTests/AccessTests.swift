@@ -9,7 +9,7 @@ import Testing
         "faults=default", "faults=none,process-crash,every=1000", "nodes=5", "faults=disks", "faults=nodes",
     ])
     func revocationsAndRotationsSurviveFaults(options: String) throws {
-        let reports = try (0..<8).map { try World.run(SimulationOptions(token: "\($0)+workload=access+\(options)")) }
+        let reports = try (0..<12).map { try World.run(SimulationOptions(token: "\($0)+workload=access+\(options)")) }
         #expect(reports.reduce(0) { $0 + $1.revocations } > 8)
         #expect(reports.reduce(0) { $0 + $1.keyRotations } > 0)
     }

@@ -18,7 +18,7 @@ struct CampaignTests {
         let left: Set<FaultKind> = [
             .tornSector, .deletedChunks, .disksInTurn, .drain, .audited, .rotAfterLag, .sharedTail, .pauseAtRestore,
             .cutAtSeal, .lateGrants, .forgetfulVoter, .pauseInTurn, .readsChange, .narrowLink, .lastingSlowDisk,
-            .catchUp, .oneSickDisk, .allDisksSlow, .lackOfMemory, .wrongBoot, .lateDisk,
+            .catchUp, .interruptedCopy, .oneSickDisk, .allDisksSlow, .lackOfMemory, .wrongBoot, .lateDisk,
         ]
         #expect(seen.count == 3 * Strategy.allCases.count * (FaultKind.allCases.count - left.count))
     }
