@@ -189,6 +189,22 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         }
     }
 
+    @Test func aStartGivesBackTheUnusedRoomOfASegmentThatWasOpen() async throws {
+        try await withDirectory { directory in
+            let contents = Contents(1, count: 100_000)
+            let first = try self.disk(directory)
+            #expect(await first.write(contents))
+            first.close()
+            let path = directory + "/00000001.chunks"
+            let sealed = try #require(FileManager.default.contents(atPath: path))
+            try #require(truncate(path, 1 << 20) == 0)
+            let second = try self.disk(directory)
+            defer { second.close() }
+            #expect(await second.whenScanned() == [contents.chunk.name])
+            #expect(FileManager.default.contents(atPath: path) == sealed)
+        }
+    }
+
     @Test func theScrubberHasACorruptIndexWrittenAnew() async throws {
         try await withDirectory { directory in
             let (disk, _) = try await self.listedDisk(directory)

@@ -85,7 +85,15 @@ extension ChunkDisk {
             let again = self.readOnce(segment: number, isNewest: isNewest)
             if again.records.count >= reading.records.count { reading = again }
         }
+        if reading.isComplete, let last = reading.records.last { self.trim(after: Place(last, in: number)) }
         return reading
+    }
+
+    /// A segment that was open at a crash still has all the room that was allocated for it.
+    private func trim(after last: Place) {
+        let end = last.offset + last.recordBytes
+        guard let size = self.stamp(of: last.segment)?.size, size > end else { return }
+        truncate(self.path(of: last.segment), off_t(end))
     }
 
     private func readOnce(segment number: UInt32, isNewest: Bool) -> Reading {
