@@ -111,6 +111,8 @@ def test_an_acknowledged_command_waits_for_a_release_that_runs_it(cluster):
 
 def test_an_operator_has_each_halted_replica_try_once_more(cluster):
     halt_after_the_reply(cluster, NODES)
+    # Two halts already call for an operator, while the third node may still be starting.
+    cluster.until("the first halts", lambda: "halted on nodes 1, 2 and 3" in cluster.say("status"))
     assert golden.expect("space retry", cluster.ask("space", "retry", "shop"))["nodes"] == list(NODES)
     cluster.until("the tries", lambda: cluster.deaths.total() == 3 * len(NODES))
     cluster.until("the halts", lambda: "halted on nodes 1, 2 and 3" in cluster.say("status"))
