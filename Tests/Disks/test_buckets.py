@@ -233,24 +233,24 @@ def test_writers_go_around_two_failed_disks_of_five(tmp_path):
             assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key, 6 * MIB)
 
 
+def stored_bytes(cluster, nodes):
+    usage = (cluster.run("files", "df", "--json", "--connect", cluster.address(node, "redis")) for node in nodes)
+    return sum(json.loads(answer)["spaces"][0]["disk_bytes"] for answer in usage)
+
+
 def test_writers_and_moves_go_around_two_full_disks_of_five(tmp_path):
     with on_small_disks(tmp_path, range(1, 6)) as cluster:
         space(cluster, "create photos --kind files --copies 3")
         s3 = Bucket(cluster, "photos").client(1)
         eventually("the first object", lambda: put(s3, "first", MIB) == 200)
+        # Otherwise it is a race whether a disk is filled before or after its copy arrives.
+        eventually("its copies", lambda: stored_bytes(cluster, range(1, 6)) >= 3 * MIB)
         for node in (4, 5):
             fill(cluster, node, leaving=margin(cluster, node) - MIB)
         assert [put(s3, key, 4 * MIB) for key in range(4)] == [200] * 4
         assert put(s3, "small") == 200
 
         space(cluster, "alter photos --copies 2 --force")
-
-        def copies():
-            usage = (
-                cluster.run("files", "df", "--json", "--connect", cluster.address(n, "redis")) for n in range(1, 6)
-            )
-            return sum(json.loads(answer)["spaces"][0]["disk_bytes"] for answer in usage) / (17 * MIB)
-
-        eventually("the move", lambda: copies() < 2.3)
+        eventually("the move", lambda: stored_bytes(cluster, range(1, 6)) < 2.3 * 17 * MIB)
         for key in range(4):
             assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key, 4 * MIB)
