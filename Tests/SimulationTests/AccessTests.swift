@@ -9,6 +9,7 @@ import Testing
         "faults=default", "faults=none,process-crash,every=1000", "nodes=5", "faults=disks", "faults=nodes",
     ])
     func revocationsAndRotationsSurviveFaults(options: String) throws {
+        // Under disk faults a run completes only about one revocation, so eight runs would be too few.
         let reports = try (0..<12).map { try World.run(SimulationOptions(token: "\($0)+workload=access+\(options)")) }
         #expect(reports.reduce(0) { $0 + $1.revocations } > 8)
         #expect(reports.reduce(0) { $0 + $1.keyRotations } > 0)

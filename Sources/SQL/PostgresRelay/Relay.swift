@@ -44,7 +44,9 @@ package struct Relay {
             requests[1] = Self.request(self.server, reads: readsServer)
             let hasWork = self.client.hasUnread && readsClient || self.server.hasUnread && readsServer
             // An active client should soon hear of a frozen primary, and an idle one should cost little.
-            idleRounds = poll(&requests, 3, hasWork ? 0 : idleRounds < 50 ? 25 : 250) > 0 ? 0 : idleRounds + 1
+            let patience: Int32 = idleRounds < 50 ? 25 : 250
+            let isReady = poll(&requests, 3, hasWork ? 0 : patience) > 0
+            idleRounds = isReady ? 0 : idleRounds + 1
             if requests[2].revents != 0 { requests[2].fd = -1 }
             guard self.isWanted() else { return }
             do {

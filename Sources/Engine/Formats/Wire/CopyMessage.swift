@@ -106,7 +106,10 @@ extension CopyProgress {
         out.append(littleEndian: self.snapshot)
         out.append(littleEndian: self.lastIndex)
         out.append(littleEndian: self.bytesLeft)
-        out.append((self.digest == nil ? 0 : Self.hasDigest) | (self.wantedOffset == nil ? 0 : Self.hasOffset))
+        var flags: UInt8 = 0
+        if self.digest != nil { flags |= Self.hasDigest }
+        if self.wantedOffset != nil { flags |= Self.hasOffset }
+        out.append(flags)
         if let digest { out.append(digest) }
         if let wantedOffset { out.append(littleEndian: wantedOffset) }
     }

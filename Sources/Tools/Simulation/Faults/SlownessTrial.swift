@@ -78,7 +78,12 @@ final class SlownessTrial {
     /// A node misses the whole state, and returns over 2 to 1,000 Mbit/s. Clients write at a third of the narrow rates.
     func injectCatchUp(_ draw: inout Random, isInterrupted: Bool = false) {
         guard self.begins(), let (node, other) = self.world.anyPair(&draw) else { return }
-        let rate = 250_000 << Int(isInterrupted ? 0 : draw.below(draw.chance(3, in: 4) ? 3 : 10))
+        var rate = 250_000
+        // A copy that is to be interrupted keeps the narrowest link, so that each of its steps lasts.
+        if !isInterrupted {
+            let isNarrow = draw.chance(3, in: 4)
+            rate <<= Int(draw.below(isNarrow ? 3 : 10))
+        }
         self.world.kill(node, &draw)
         for number in 0..<UInt64(Self.values) {
             self.after(.seconds(1) + number * .milliseconds(5)) { self.write(bytes: Self.valueBytes, at: other) }
@@ -114,7 +119,7 @@ final class SlownessTrial {
         guard self.ambush?.hasStruck ?? true, let own = status(of: node), let others = status(of: other) else {
             return false
         }
-        // A backup is sent its entries some at a time.
+        // The writes go on, and a backup gets its entries in batches. So a node that has caught up may lack a few.
         return !own.isRecovering && !others.isRecovering && own.applied + 8 >= others.applied
     }
 
