@@ -1,20 +1,20 @@
 import DequeModule
 
-/// How far a replica has come in asking others for the entries that it misses: a stretch of them at a time, of one member
-/// at a time, each that is connected once. Where nobody has anything of a stretch the next one is asked for; after the last
-/// one there is a pause, and it begins again with the lowest.
+/// How far a replica has come in asking others for the entries that it misses. It asks for one *stretch* of its holes at a
+/// time, and asks each connected member in turn. If nobody has anything of a stretch, it goes on to the next one, so that lost
+/// entries do not block the others. After the last stretch it pauses, and begins again with the lowest.
 struct Filling {
     var asked: (member: MemberID, at: Instant)?
     /// Where the stretch begins.
     private(set) var stretch: LogIndex = 0
-    /// For this stretch.
+    /// The members that have been asked for this stretch.
     private var tried: [MemberID] = []
     private var pausedUntil = Instant(nanoseconds: 0)
-    /// What a leader was told in its own term: entries that a member never had.
+    /// The entries of which members have told this leader, in its own term, that they never had them.
     private var denials: [(member: MemberID, indexes: Set<LogIndex>)] = []
-    /// Up to where members have compacted what was wanted of them.
+    /// For each member, the highest wanted entry that it has only in its snapshot.
     private var compacted: [(member: MemberID, through: LogIndex)] = []
-    /// Rounds through all stretches since something came.
+    /// How often all stretches have been asked for since an entry last came.
     private(set) var fruitlessRounds = 0
     /// How long messages wait on the link to the member that was asked.
     var queueing: Nanoseconds = 0
@@ -43,7 +43,8 @@ struct Filling {
         guard now >= self.pausedUntil else { return .wait }
         for member in members.sorted() where !self.tried.contains(member) {
             self.tried.append(member)
-            (self.asked, self.queueing) = ((member, now), 0)
+            self.asked = (member: member, at: now)
+            self.queueing = 0
             return .ask(member)
         }
         return .endOfStretch
@@ -70,7 +71,7 @@ struct Filling {
         if self.asked?.member == member { self.asked = nil }
     }
 
-    /// It gave something, and may have more.
+    /// The member has given an entry and may have more, so it is asked again.
     mutating func wasGiven(by member: MemberID) {
         self.fruitlessRounds = 0
         self.tried.removeAll { $0 == member }
@@ -84,8 +85,8 @@ struct Filling {
         }
     }
 
-    /// Whose snapshot covers the entry, of those that are there. One that does not give it now goes behind the others
-    /// (`snapshotAsked`).
+    /// One of the `members` whose snapshot covers the entry. A member that has been asked goes behind the others
+    /// (`snapshotAsked`), so one that does not deliver blocks nothing.
     func snapshot(of index: LogIndex, among members: [MemberID]) -> MemberID? {
         self.compacted.first { $0.through >= index && members.contains($0.member) }?.member
     }
@@ -95,7 +96,7 @@ struct Filling {
         self.compacted.append(self.compacted.remove(at: at))
     }
 
-    /// It may have what nobody had.
+    /// A member that has just connected may have what nobody had, so the pause ends.
     mutating func connected(_ member: MemberID, now: Instant) {
         if self.asked?.member == member { self.asked = nil }
         self.tried.removeAll { $0 == member }
@@ -123,9 +124,11 @@ struct Filling {
 }
 
 extension Message {
-    /// To be taken of who is no member, and in an earlier term too. Of who asks for missing entries, or gives them: what they
-    /// say rests on hashes, and on terms only where a leader counts. Of who asks for a pre-vote: it is denied, and learns the
-    /// term; by its own log it may be a member, and follow somebody who leads no more.
+    /// Whether the message is heard even from a sender that is no member, and is in an earlier term.
+    ///
+    /// - Missing entries are asked for and recognized by their hashes and positions, so the sender's term does not matter.
+    /// - A pre-vote is denied, and its sender learns the term. By its own log it may still be a member, and follow a replica
+    ///   that leads no more.
     var isForAnyone: Bool {
         switch self.body {
         case .entriesWanted, .entries, .preVote: true
@@ -175,8 +178,8 @@ extension Replica {
         }
     }
 
-    /// The lowest holes from `start` on that a peer can know again. Those of which nothing is known come with the one above
-    /// them, downwards, each known by the one before it in the message.
+    /// The lowest holes from `start` on that a peer could recognize. A hole with neither term nor hash is listed after the one
+    /// above it, whose entry tells the peer its hash. A run of such holes is therefore listed downwards.
     ///
     /// - Returns: also where the holes begin that are left over; nil where there are none.
     private func wantedEntries(from start: LogIndex) -> (wanted: [Message.WantedEntry], next: LogIndex?) {
@@ -203,8 +206,8 @@ extension Replica {
 
     // MARK: Answering
 
-    /// What this replica has is given at once. What it never had it says only when the term is durable in which it says
-    /// so, as the asker may rest on that it adopted it (`considerDiscard`).
+    /// Sends the entries that this replica has at once. That it never had an entry, it says only once its term is durable,
+    /// because the asker may discard the entry on the strength of that term (`considerDiscard`).
     mutating func receiveEntriesWanted(
         _ message: Message, _ wanted: [Message.WantedEntry], into effects: inout Effects
     ) {
@@ -225,12 +228,14 @@ extension Replica {
             }
         }
         effects.sendNow.append(self.message(to: message.from, .entries(answers)))
-        // A disk that may be an old copy, or that takes nothing, denies nothing.
+        // A disk that may be an old copy may have forgotten the entry, and a sick one may not keep the term.
         if !absent.isEmpty, !self.abstains, self.fitness == .fit {
             effects.sendAfterPersist.append(self.message(to: message.from, .entries(absent)))
         }
     }
 
+    /// - Parameter last: the entry that was given before this one, which tells the hash of the entry below it.
+    /// - Returns: nil if nothing shows whether our entry at that index is the one that is wanted.
     private func answer(
         _ wanted: Message.WantedEntry, _ last: (index: LogIndex, previousHash: Hash128)?
     ) -> Message.EntryAnswer? {
@@ -265,6 +270,7 @@ extension Replica {
                 self.filling.wasGiven(by: message.from)
                 self.fill(entry, into: &effects)
             case .absent(let index):
+                // A denial counts only in our term. After an earlier one, its sender may have acknowledged the entry.
                 if self.isRecovering, message.term == self.term, self.log.hole(at: index) != nil {
                     self.filling.denied(message.from, index)
                     denied.append(index)
@@ -283,6 +289,6 @@ extension Replica {
         guard entry.group == self.configuration.group, let hole = self.log.hole(at: entry.index), hole.matches(entry)
         else { return false }
         // Where its hash was not known, it has to continue what stands before it.
-        return self.log.hash(at: entry.index - 1) ?? entry.previousHash == entry.previousHash
+        return self.log.mayHave(entry.previousHash, at: entry.index - 1)
     }
 }

@@ -93,7 +93,8 @@ extension Array {
     /// Where a group stands, or would stand, among elements that are sorted by group. O(log count).
     @inlinable @inline(__always)
     package func place(of group: GroupID, by id: (borrowing Element) -> GroupID) -> Int {
-        var (low, high) = (0, self.count)
+        var low = 0
+        var high = self.count
         while low < high {
             let middle = (low + high) / 2
             if id(self[middle]) < group { low = middle + 1 } else { high = middle }

@@ -29,21 +29,21 @@ struct Lag {
     private var marks: Deque<Mark> = []
     private var first: LogIndex = 0
 
-    /// A term begins; with this entry all that count begin too.
+    /// A term begins with the entry at `index`. Nothing is committed until all members that count have that entry.
     mutating func begin(after index: LogIndex) {
         self.first = index
         self.marks.removeAll(keepingCapacity: true)
         self.marks.append(Mark(writes: 0, bytes: 0, added: self.now))
     }
 
-    /// The next entry.
+    /// Records the entry that the leader has just appended.
     mutating func add(writes: Int, bytes: Int) {
         guard let last = self.marks.last else { return }
         self.marks.append(
             Mark(writes: last.writes + UInt64(writes), bytes: last.bytes + UInt64(bytes), added: self.now))
     }
 
-    /// All that count have what is before.
+    /// All members that count have the entries up to `index`, so no lag is measured from an earlier one.
     mutating func forget(before index: LogIndex) {
         while self.first < index, self.marks.count > 1 {
             self.marks.removeFirst()
@@ -51,8 +51,8 @@ struct Lag {
         }
     }
 
-    /// Until when what begins with this entry may stay with the leader, so that more goes at once: a moment, and a small part of
-    /// what a member may be behind. Nil: it is to go now.
+    /// Until when the entries from `index` on may stay with the leader, so that more are sent together. Nil if they go now.
+    /// A rest takes at most a quarter of each limit of `max`, and at most `longestRest`.
     func restsUntil(_ index: LogIndex, _ max: MaxLag) -> Instant? {
         guard index > self.first, index - self.first < UInt64(self.marks.count), let last = self.marks.last else {
             return nil
@@ -68,13 +68,15 @@ struct Lag {
 
     private static let longestRest = (bytes: UInt64(256 << 10), time: Nanoseconds.milliseconds(5))
 
-    /// How far the leader may go where a member has everything up to `index`. O(log entries).
+    /// How far the leader may commit while a member has only the entries up to `index`. O(log entries).
     func reach(from index: LogIndex, _ max: MaxLag) -> LogIndex {
         guard index >= self.first, index - self.first < UInt64(self.marks.count) else { return index }
         let at = Int(index - self.first)
         let has = self.marks[at]
+        // Once the oldest entry that the member lacks has waited for `max.time`, nothing more is committed without it.
         guard at + 1 < self.marks.count, self.now < self.marks[at + 1].added + max.time else { return index }
-        var (low, high) = (at, self.marks.count - 1)
+        var low = at
+        var high = self.marks.count - 1
         while low < high {
             let middle = (low + high + 1) / 2
             let mark = self.marks[middle]

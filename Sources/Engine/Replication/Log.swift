@@ -185,7 +185,13 @@ extension Log {
         return at < self.holes.count && self.holes[at].index == index ? self.holes[at] : nil
     }
 
-    /// What an entry's own `previousHash` tells of the one before.
+    /// False only if the hash at `index` is known, and is another one.
+    func mayHave(_ hash: Hash128, at index: LogIndex) -> Bool {
+        guard let known = self.hash(at: index) else { return true }
+        return known == hash
+    }
+
+    /// Gives the hole at `index`, if there is one, the hash that the next entry names as its `previousHash`.
     private mutating func learn(_ hash: Hash128, at index: LogIndex) {
         let at = self.firstHole(from: index)
         if at < self.holes.count, self.holes[at].index == index, self.holes[at].hash == nil {

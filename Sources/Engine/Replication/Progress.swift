@@ -13,20 +13,21 @@ struct Progress {
 
     let member: MemberID
     var state = State.probe
-    /// Highest index known to be durable there and equal.
+    /// The highest index up to which the peer's log is known to be equal and durable. Only this counts for a commit.
     var match: LogIndex = 0
-    /// Highest index that it said to have received, in memory alone or beyond a hole.
+    /// The highest index that the peer has received, although perhaps only in memory or beyond a hole.
     var received: LogIndex = 0
+    /// The next entry to send.
     var next: LogIndex
     var isConnected: Bool
     /// As it said in this term, over this connection.
     var readiness = Readiness.ready
     /// The probe under way has no answer yet.
     var isProbing = false
-    /// Highest round it confirmed, and that it was sent.
+    /// The highest round that the peer has confirmed, and the highest that it was sent.
     var round: UInt64 = 0
     var roundSent: UInt64 = 0
-    /// Highest commit index that it was sent and could take; and how much of it was agreed then.
+    /// The highest commit index that the peer was sent and could take, and the agreed index that went with it.
     var commitSent: LogIndex = 0
     var agreedSent: LogIndex = 0
     /// Last indexes and bytes of the appends under way, oldest first.

@@ -1,11 +1,11 @@
 /// Replication of the log by its leader (dissertation, chapter 3), pipelined and batched.
 extension Replica {
-    /// What the peer lacks: entries as far as its window is open, else the commit index or the round if it has not
-    /// heard of them.
+    /// Sends the peer the entries that it lacks, as far as its window is open. If there are none to send, an empty append
+    /// tells it of a new commit index or round.
     mutating func sendAppends(to at: Int, now: Instant, into effects: inout Effects) {
         guard self.peers[at].isConnected else { return }
         if self.isRecovering {
-            // Says who leads, and nothing of its log.
+            // This leader's log has holes, and may yet be cut. So the append says only who leads.
             guard self.peers[at].roundSent < self.round else { return }
             return self.send(to: at, previous: 0, previousTerm: 0, entries: [], into: &effects)
         }
@@ -19,7 +19,7 @@ extension Replica {
         }
         switch self.peers[at].state {
         case .snapshot:
-            // It follows, even while it is loading: rounds are asked with an append that matches everywhere.
+            // A peer that loads a snapshot still confirms rounds. It is asked with an append that matches every log.
             guard self.peers[at].roundSent < self.round else { return }
             self.send(to: at, previous: 0, previousTerm: 0, entries: [], into: &effects)
         case .probe:
@@ -35,7 +35,8 @@ extension Replica {
             self.sendEmpty(to: at, into: &effects)
         case .replicate:
             while self.maySendEntries(to: at) {
-                // New entries too, if the link carries less than is written: they would queue up before other groups' messages.
+                // If the link carries less than is written, new entries are paced like a backlog. Otherwise they would queue up
+                // in front of other groups' messages. The sign is that others have agreed on what is still under way here.
                 let isOutrun =
                     self.peers[at].inflightBytes > self.configuration.maxAppendBytes / 4
                     && self.peers[at].inflight.first?.last ?? .max <= self.agreedIndex
@@ -46,7 +47,7 @@ extension Replica {
                 self.sendEntries(to: at, atMost: self.configuration.maxAppendBytes, now: now, into: &effects)
             }
             let commit = min(self.commitIndex, self.peers[at].next - 1)
-            // What is agreed goes with whatever is said; alone only when nothing more is to come.
+            // Every append carries the agreed index. It gets an append of its own only when it has reached the log's end.
             let owesAgreed = self.agreedIndex == self.log.lastIndex && self.peers[at].agreedSent < self.agreedIndex
             if self.peers[at].roundSent < self.round || self.peers[at].commitSent < commit || owesAgreed {
                 self.sendEmpty(to: at, into: &effects)
@@ -79,10 +80,13 @@ extension Replica {
             && self.peers.contains { $0.member == member && ($0.awaitsSnapshot || $0.next <= self.agreedIndex) }
     }
 
-    /// Of the log, taking all entries for equal. O(1).
+    /// The bytes of the log after `index`, if all entries had the same size. O(1).
     package func estimatedBytes(after index: LogIndex) -> Int {
-        let (base, last) = (self.log.baseIndex, self.log.lastIndex)
-        return self.logBytes / max(1, Int(last - base)) * Int(last - min(last, max(index, base)))
+        let base = self.log.baseIndex
+        let last = self.log.lastIndex
+        let bytesPerEntry = self.logBytes / max(1, Int(last - base))
+        let start = min(last, max(index, base))
+        return bytesPerEntry * Int(last - start)
     }
 
     private mutating func sendEntries(to at: Int, atMost limit: Int, now: Instant, into effects: inout Effects) {
@@ -131,9 +135,11 @@ extension Replica {
             let term = self.abstains ? self.term : message.term
             return self.becomeFollower(of: nil, term: term, now: now, into: &effects)
         }
+        // A reply of an earlier term speaks of a log that may have been replaced since.
         guard self.role == .leader, message.term == self.term,
             let at = self.peers.firstIndex(where: { $0.member == message.from })
         else { return }
+        // A round that has not begun yet would confirm reads that arrive after this reply.
         if reply.round > self.peers[at].round, reply.round <= self.round {
             self.peers[at].round = reply.round
             self.considerRound(into: &effects)
@@ -146,7 +152,7 @@ extension Replica {
             self.heard(readiness, at: at)
         case .received(let index), .matched(let index):
             guard index <= self.log.lastIndex else {
-                // Committed here it would be in this log: no majority has it any more.
+                // The peer claims to match entries that this log does not have, so one of the two logs is damaged.
                 effects.divergences.append((index, message.from))
                 return
             }
@@ -176,8 +182,8 @@ extension Replica {
 
     private mutating func rejected(_ previousIndex: LogIndex, hint: LogIndex, hintTerm: Term, at: Int) {
         guard previousIndex > self.peers[at].match, previousIndex < self.peers[at].next else {
-            // Of an append that was overtaken: the peer has shown since that it matches further. The commit index that
-            // the append carried was not taken.
+            // A later message has overtaken the rejected append, so there is nothing to search for. But the peer has not taken
+            // the commit index that the append carried.
             self.peers[at].commitSent = 0
             return
         }
@@ -186,9 +192,9 @@ extension Replica {
         self.peers[at].probe(from: meeting + 1)
     }
 
-    /// Commits what a majority has, of this term only: an older term's entries commit with the first of this one
-    /// (dissertation, section 3.6.2).
+    /// Commits what enough members have on disk, as the strategy defines it.
     mutating func advanceCommit() {
+        // An earlier leader may still answer reads under its lease, and those would miss what is committed here.
         guard !self.isOutwaitingLease else { return }
         let me = self.configuration.me
         let own = self.durableIndex
@@ -200,13 +206,17 @@ extension Replica {
             return 0
         }
         var index = self.strategy.committed(members, by: me, from: self.inheritedIndex + 1, durable)
+        // No other member's acknowledgement shows that this primary still leads, so the catalog has to confirm that.
         if self.strategy.confirmer(of: .write, members) == .catalog { index = min(index, self.confirmedIndex) }
+        // The agreed index can advance while the commit index stands still, so this also runs after the early return.
         defer {
             if self.strategy.fateOfTail == .quarantined {
                 self.agree(self.strategy.agreed(members, committed: self.commitIndex, durable))
             }
         }
         if self.strategy.fateOfTail == .quarantined { index = self.withinLag(index) }
+        // An entry of an earlier term can be replaced although a majority has it. It is committed only together with one of
+        // this term (dissertation, section 3.6.2).
         guard index > self.commitIndex, self.log.term(at: index) == self.term else { return }
         for committed in self.commitIndex + 1...index {
             self.uncommitted = max(0, self.uncommitted - Log.memoryBytes(of: self.log.entry(at: committed)))
@@ -216,5 +226,4 @@ extension Replica {
         self.timesGivenUp = 0
         self.membershipCommitted()
     }
-
 }

@@ -28,23 +28,26 @@ public struct Appointment: Sendable, Hashable {
 /// A group whose terms the catalog gives out: after PacificA (Lin et al., MSR-TR-2008-25). Nobody stands and nobody votes.
 /// An appointment is written as a vote for the one appointed, so that whatever rests on terms and votes goes on to hold.
 ///
-/// A primary is sure that it leads only as far as a majority of the system group's voters has said so since it was asked
-/// (`Effects.question`). Reads wait for that word, and writes where no other member has to acknowledge them.
+/// A primary knows that it still leads only when a majority of the system group's voters has answered a question about that
+/// (`Effects.question`). Reads wait for such an answer. So do writes, unless another member has to acknowledge them anyway.
 extension Replica {
-    /// The catalog says who counts and who leads. It may say so again, late, or leave versions out.
-    /// - Parameter appointment: names this replica as primary only if it was appointed in the present run of its node.
+    /// Takes the catalog's record of who counts and who leads. Versions may come twice, late or not at all.
+    ///
+    /// The appointment may name this replica as the primary only if it was appointed in its node's present run. Otherwise:
     ///
     /// 1. P asks S2 into the set, is killed before it hears the outcome, and is back at once.
-    /// 2. It led on by the catalog's record, and acknowledged without S2.
+    /// 2. P leads on by its old copy of the record, and acknowledges writes without S2.
     /// 3. S2, which is in the set by now, is appointed next, and has never heard of those writes.
     public mutating func configure(_ appointment: Appointment, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
-        guard appointment.version > self.appointment?.version ?? 0 else { return }
+        let knownVersion = self.appointment?.version ?? 0
+        guard appointment.version > knownVersion else { return }
         if self.strategy.fateOfTail == .replaced, appointment.strategy.fateOfTail == .quarantined {
             // What was committed by the strategy before is never taken back.
             self.agreed = max(self.agreed, self.commitIndex)
         }
-        if self.readPolicy.hasHadLeases, appointment.term.era > self.appointment?.term.era ?? 0 {
+        // The leader of a new era may have promised the last one nothing, so it waits for a full lease (`Replica+Lease`).
+        if self.readPolicy.hasHadLeases, appointment.term.era > self.knownEra {
             self.promise.assume(now: now)
         }
         let isOtherAuthority = self.strategy.authority != appointment.strategy.authority
@@ -56,35 +59,39 @@ extension Replica {
             self.role = self.restingRole
             if self.leader == nil { self.armElection(now: now) } else { self.awaitLeader(now: now) }
         }
-        // A seal is answered, and nothing has changed: its term begins now.
+        // The catalog has answered a seal without a change, so a leader that was elected meanwhile can begin its term.
         if self.role == .leader, !self.isRecovering, self.log.lastTerm < self.term { self.beginTerm(into: &effects) }
     }
 
-    /// Adopts the term that the catalog gave out, and leads it or follows. An old copy of a disk adopts none; it does so
-    /// when that is over.
+    /// Adopts the term that the catalog has given out, and leads it or follows its primary. A replica that abstains does so
+    /// at the first `flush` after its abstention.
     mutating func heedAppointment(now: Instant, into effects: inout Effects) {
         guard let appointment, !self.isAbstaining, appointment.term >= self.term else { return }
         let isMine = appointment.primary == self.configuration.me
+        // An appointment from before this copy's floor was meant for a copy that has been deleted:
+        //
         // 1. A takes the group over to consensus: the record names it for the era's first term, for good.
         // 2. Its copy is deleted, and it is given a new one in the same run. That would lead, with an empty log.
         guard !isMine || appointment.term > self.configuration.floor.term else { return }
         let isNew = appointment.term > self.term
-        // Where the group votes, it goes on from there by itself.
+        // In a group that votes, the catalog gives out only the era's first term. Elections decide all that follows.
         guard isNew || self.strategy.authority == .catalog else { return }
         if isNew {
             self.write(
                 hardState: HardState(term: appointment.term, votedFor: appointment.primary), into: &effects)
         } else if isMine, self.hardState.votedFor == nil {
-            // Another one told of this term before the catalog did.
+            // A peer's message has brought this term before the catalog did. `lead` needs the vote for this replica.
             self.write(hardState: HardState(term: self.term, votedFor: self.configuration.me), into: &effects)
         } else if isMine || self.leader != nil || appointment.primary == nil {
+            // The appointment has been heeded before, or names nobody to follow.
             return
         }
         self.becomeFollower(of: isMine ? nil : appointment.primary, term: self.term, now: now, into: &effects)
         if isMine { self.lead(now: now, into: &effects) }
     }
 
-    /// In each era the group has one strategy. What a leader of a later one says means nothing before the catalog has said which:
+    /// A group has one strategy in each era. So a replica ignores the leader of a later era until the catalog has told it that
+    /// era's strategy. Otherwise:
     ///
     /// 1. A leads by in-sync, and then by primary-backup. B has not heard of that yet.
     /// 2. A tells B that it has committed 120. B takes it for never to be taken back, and makes a snapshot there.
@@ -94,8 +101,11 @@ extension Replica {
     ///
     /// 1. The group has gone over from consensus to in-sync, and A alone counts by now.
     /// 2. B and C start again. By their catalogs they vote, and elect B, without what A has acknowledged.
-    func knowsEra(of term: Term) -> Bool { term.era <= self.appointment?.term.era ?? 0 }
+    func knowsEra(of term: Term) -> Bool { term.era <= self.knownEra }
 
+    private var knownEra: UInt32 { self.appointment?.term.era ?? 0 }
+
+    /// Works out `appointed` from the appointment, and from the admissions that are under way.
     private mutating func countAppointed() {
         guard let appointment else { return }
         guard appointment.strategy.authority == .catalog else {
@@ -108,19 +118,21 @@ extension Replica {
         self.appointed = Membership(
             voters: members.voters + self.admitted, learners: members.learners.filter { !self.admitted.contains($0) })
         self.membershipChanged()
+        // The member for which commits were waiting may have left the set.
         if self.role == .leader { self.advanceCommit() }
     }
 
     // MARK: The set that counts
 
-    /// This member is to be asked into the set. It counts from now on, until the outcome is known (`admissionEnded`):
+    /// Prepares to ask a member into the in-sync set. It counts from now on, until the outcome is known (`admissionEnded`).
+    /// Otherwise:
     ///
     /// 1. The catalog lets S2 in; P does not hear of it, and acknowledges on itself and S1.
     /// 2. P and S1 die. S2 is appointed, without those writes.
     ///
-    /// The catalog is asked once the member is abreast (`isAbreast`). Commits wait for that: else it could be behind by a
-    /// little whenever one looks.
-    /// - Returns: false where it keeps no copy, or is not there.
+    /// The catalog is asked only once the member is abreast (`isAbreast`). Commits wait for the member from now on, because
+    /// under load it would otherwise always be a little behind.
+    /// - Returns: false if the member keeps no copy or is not connected, or if this replica cannot admit anybody now.
     public mutating func admit(_ member: MemberID) -> Bool {
         defer { self.checkInvariants() }
         // A newcomer has given the last primary no promise, and could be appointed before that one's lease has ended.
@@ -139,11 +151,13 @@ extension Replica {
         return self.peers.contains { $0.member == member && $0.match >= least }
     }
 
-    /// Whether commits have waited for this member for so long: nothing came of it, or it is too far behind.
+    /// Whether the member lacks entries, and for `length` has either made no progress or held commits up by its lag.
     public func standsStill(_ member: MemberID, for length: Nanoseconds, now: Instant) -> Bool {
-        self.peers.contains {
-            $0.member == member && $0.match < self.log.lastIndex
-                && (now >= $0.lastProgress + length || now >= ($0.holdsUpSince ?? now) + length)
+        self.peers.contains { peer in
+            guard peer.member == member, peer.match < self.log.lastIndex else { return false }
+            let isSilent = now >= peer.lastProgress + length
+            let holdsUpSince = peer.holdsUpSince ?? now
+            return isSilent || now >= holdsUpSince + length
         }
     }
 
@@ -165,22 +179,23 @@ extension Replica {
     /// The system group's voters are asked whether this replica still leads.
     struct Question {
         var number: UInt64
-        /// How far the log went.
+        /// The log's end when it was asked. The answer confirms no later entry.
         var lastIndex: LogIndex
         var asked: Instant
     }
 
-    /// One question at a time, for all reads and writes that came before it.
+    /// Asks the catalog whether this replica still leads. One question is open at a time. It covers the reads and writes that
+    /// came before it, and is replaced if it gets no answer.
     mutating func considerQuestion(now: Instant, into effects: inout Effects) {
         if let question, now < question.asked + self.resendAfter { return }
         if self.readsOfRound.isEmpty, !self.readsWaiting.isEmpty, self.hasCommittedInTerm {
             swap(&self.readsWaiting, &self.readsOfRound)
             for at in self.readsOfRound.indices { self.readsOfRound[at].index = self.commitIndex }
         }
-        let isOfWrites =
+        let writesAwaitCatalog =
             self.strategy.confirmer(of: .write, self.membership) == .catalog
             && self.log.lastIndex > max(self.confirmedIndex, self.commitIndex)
-        guard isOfWrites || !self.readsOfRound.isEmpty || self.lease.needsConfirmation else { return }
+        guard writesAwaitCatalog || !self.readsOfRound.isEmpty || self.lease.needsConfirmation else { return }
         self.lease.askedForConfirmation()
         self.questions += 1
         self.question = Question(number: self.questions, lastIndex: self.log.lastIndex, asked: now)
@@ -190,6 +205,7 @@ extension Replica {
     /// A majority of the system group's voters knew of no later term when it was asked, after the question had come up.
     public mutating func confirmed(_ number: UInt64, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
+        // The answer to a question that was replaced may be older than the reads that wait now.
         guard self.role == .leader, let question, question.number == number else { return }
         self.question = nil
         self.lag.now = now

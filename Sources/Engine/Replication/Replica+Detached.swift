@@ -1,26 +1,31 @@
 /// A replica that follows without its journal.
 ///
-/// What a sick disk does not take waits in memory, and memory ends. A full disk may stay full for days, while the others go on
-/// writing: were nothing taken in from then on, nobody could read at this node, though it hears all there is. So the replica lets
-/// go of its journal: what it takes in is written nowhere, what is applied goes from the log, and the state is all that is left.
+/// The entries that a sick disk does not take wait in memory, which is limited. A disk may stay full for days, while the others
+/// go on writing. If the replica then took no more entries, nobody could read at this node. So it *detaches* from its journal:
+/// it writes nothing any more, drops applied entries from its log, and keeps only the state.
 ///
-/// This breaks no promise, by the rules that hold for every replica whose disk takes nothing (`Replica+Fitness`): it neither
-/// acknowledges what is not on disk, nor votes, nor stands, nor leads. To the others it is a copy that ends where its disk
-/// does. A start finds just that, and catches up.
+/// That breaks no promise, by the rules for every replica whose disk takes nothing (`Replica+Fitness`). It acknowledges nothing
+/// that is not on disk, and does not vote, stand or lead. To the others it is a copy that ends where its disk does. After a
+/// restart it is just that, and catches up.
 ///
-/// When the disk is well again a snapshot of the state is written, and then what the log has after it. From there on the journal
-/// is complete again: a gap that a snapshot covers is none, as with one that comes from a leader.
+/// When the disk is well again, a snapshot of the state is written, and then the log after it. The snapshot covers the gap in
+/// the journal, as one from a leader would.
 ///
-/// A replica that has much log to take after a copy does the same: one snapshot at the end costs less than one for each log's worth.
+/// A replica that has much log to apply after a copy detaches too, because one snapshot at the end costs less than one for each
+/// time that the log fills up.
 ///
 /// What is applied cannot be taken back without the log since the last snapshot. So a detached replica applies only what is agreed,
 /// and a sick disk detaches none under a strategy that commits more than that.
 extension Replica {
-    /// Most of the room is used up for what waits for the disk.
+    /// Whether a follower's sick disk has left so many entries waiting in memory that it should let go of its journal.
     public var mayDetach: Bool {
-        !self.isDetached && self.fitness != .fit && (self.role == .follower || self.role == .learner)
-            && self.strategy.fateOfTail == .replaced && self.isWhole && !self.isParting
-            && self.memoryBytes >= min(self.configuration.maxMemoryBytes, self.logShare.bytes / 4) / 2
+        guard !self.isDetached, self.fitness != .fit, self.role == .follower || self.role == .learner else {
+            return false
+        }
+        // A detached replica keeps no log from which it could rebuild its state after a tail is cut off.
+        guard self.strategy.fateOfTail == .replaced, self.isWhole, !self.isParting else { return false }
+        let room = min(self.configuration.maxMemoryBytes, self.logShare.bytes / 4)
+        return self.memoryBytes >= room / 2
     }
 
     public mutating func detach(now: Instant, into effects: inout Effects) {
@@ -35,7 +40,8 @@ extension Replica {
         self.isDetached = true
     }
 
-    /// Entries that are applied, and that no snapshot under way has to be followed by. O(entries that go).
+    /// Drops entries from a detached log. They have to be applied, and not after a snapshot that is being written, since
+    /// `attach` needs those. O(entries that go).
     public mutating func forget(through index: LogIndex) {
         defer { self.checkInvariants() }
         guard self.isDetached, index > self.log.baseIndex else { return }

@@ -1,5 +1,5 @@
-/// Leaders that live and cannot lead. Suspicion (`suspect`) is of the dead, and any message of theirs ends it. A doubt is of the
-/// living, whose messages may be all that works: only who raised it takes it back.
+/// Leaders that live but cannot lead. A *suspicion* (`suspect`) says that a node is dead, so any message from it ends the
+/// suspicion. A *doubt* concerns a living node, whose messages may be all that works, so only the caller can end it.
 extension Replica {
     /// What is known of the ways between this node and another one that lives.
     ///
@@ -21,10 +21,7 @@ extension Replica {
             if self.role == self.restingRole { self.awaitLeader(now: now) }
             return
         }
-        let hasGranted = self.releaseHeld(now: now, into: &effects)
-        if !hasGranted, self.role == .follower || (self.role == .learner && self.mayStand) {
-            self.beginCandidacy(now: now, into: &effects)
-        }
+        self.seekNewLeader(now: now, into: &effects)
     }
 
     func isDoubted(_ node: NodeID) -> Bool { self.mute.contains(node) || self.deaf.contains(node) }
@@ -35,21 +32,22 @@ extension Replica {
     /// 1. Large packets from A are lost. A leads, commits nothing, and gives up.
     /// 2. A has the longest log, and its requests for votes are small: it would win again, and stand still again.
     mutating func considerAnswers(now: Instant, into effects: inout Effects) {
-        // Where the catalog appoints, another one leads when it says so, and this one not again in its term.
+        // A primary that gave up could not lead again in its term. It is for the catalog to appoint another.
         guard self.strategy.authority == .vote, !self.mute.isEmpty, !self.isAnswered, self.isDispensable else { return }
-        self.standsNotBefore = now + (2 * self.electionTimeout) << UInt64(min(self.timesGivenUp, 5))
+        let pause = (2 * self.electionTimeout) << UInt64(min(self.timesGivenUp, 5))
+        self.standsNotBefore = now + pause
         self.timesGivenUp += 1
         self.becomeFollower(of: nil, term: self.term, now: now, into: &effects)
     }
 
-    /// Enough for a decision live and answer this replica, itself included.
+    /// A majority, including this replica, lives and answers it.
     private var isAnswered: Bool {
         Quorum.decides(self.membership) {
             $0 == self.configuration.me || (!self.isLost($0) && !self.mute.contains($0.node))
         }
     }
 
-    /// Those that live could decide without it.
+    /// The other voters that live are a majority by themselves.
     private var isDispensable: Bool {
         Quorum.decides(self.membership) { $0 != self.configuration.me && !self.isLost($0) }
     }

@@ -12,17 +12,23 @@
 /// 2. C alone can win, as its log is the best: with B of the old voters, and D or E of the new.
 /// 3. D's log does not say yet that D votes. If D kept silent, nobody would ever lead again.
 extension Replica {
-    /// The node is held for lost. Where it is suspected already, nothing happens: so a caller may repeat a suspicion
-    /// that still stands, as a late message of the leader may have ended it here.
+    /// Tells the replica that the node is held for lost. A caller may repeat a suspicion that still stands, because a late
+    /// message of the leader may have ended it here. Nothing happens if the node is suspected already.
     public mutating func suspect(_ node: NodeID, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         guard !self.suspected.contains(node) else { return }
         self.suspected.append(node)
         if self.role == .leader { return self.considerQuorum(now: now) }
         guard self.leader?.node == node else { return }
-        // A held request may be granted just now, and then the other one stands.
+        self.seekNewLeader(now: now, into: &effects)
+    }
+
+    /// The leader is no longer trusted. The replica stands, unless it can now grant a request that it has been holding.
+    /// That candidate then goes on alone, and the vote is not split.
+    mutating func seekNewLeader(now: Instant, into effects: inout Effects) {
         let hasGranted = self.releaseHeld(now: now, into: &effects)
-        if !hasGranted, self.role == .follower || (self.role == .learner && self.mayStand) {
+        guard !hasGranted else { return }
+        if self.role == .follower || (self.role == .learner && self.mayStand) {
             self.beginCandidacy(now: now, into: &effects)
         }
     }
@@ -44,7 +50,8 @@ extension Replica {
         self.beginCandidacy(now: now, into: &effects)
     }
 
-    /// The disk may be an old copy: no vote, no term adopted, no candidacy, nothing acknowledged, nobody followed.
+    /// While the disk may be an old copy, the replica does not vote, stand, adopt a term, acknowledge or follow. It may have
+    /// forgotten a vote or an entry that others have counted.
     public mutating func abstain(_ isAbstaining: Bool) { self.isAbstaining = isAbstaining }
 
     /// Makes nodes that start together elect the most advanced log of all, not that of the quickest majority.
@@ -67,18 +74,22 @@ extension Replica {
     /// 2. A restarts. B, by its log, needs A's vote as well, and A denies it: A's log is the better one.
     /// 3. If A, no voter by its own log, did not stand, nobody would ever lead again.
     package var mayStand: Bool {
+        // The group holds no elections, or this replica cannot tell who votes in them.
         if self.isMembershipHidden || self.strategy.authority != .vote || !self.knowsEra(of: self.term) { return false }
+        // Its log lacks an entry that is known to be committed.
         if self.end < self.configuration.floor { return false }
         if self.isVoter { return true }
-        let last = self.memberships.count - 1
-        guard last > 0, self.memberships[last].index > self.commitIndex else { return false }
-        let before = self.memberships[last - 1].membership
+        let newest = self.memberships.count - 1
+        let isChangeUncommitted = newest > 0 && self.memberships[newest].index > self.commitIndex
+        guard isChangeUncommitted else { return false }
+        let before = self.memberships[newest - 1].membership
         return before.voters.contains(self.configuration.me) || before.outgoing.contains(self.configuration.me)
     }
 
     /// What this replica is while it neither leads nor stands.
     var restingRole: Role { self.isVoter ? .follower : .learner }
 
+    /// While this holds, the replica helps no candidate, so a node that was cut off cannot depose a working leader.
     var hasTrustedLeader: Bool {
         guard let leader = self.leader else { return false }
         return !self.isLost(leader) && !self.isDoubted(leader.node) && self.votes(leader)
@@ -99,6 +110,7 @@ extension Replica {
         if term > self.term { self.write(hardState: HardState(term: term, votedFor: nil), into: &effects) }
         self.role = self.restingRole
         self.leader = leader
+        // Once a leader has been elected, waiting for all voters can save no entry any more (`awaitAllVoters`).
         if leader != nil || wasLeader { self.needsAllUntil = now }
         if leader != nil { self.hasHeldBack = false }
         self.granted.removeAll(keepingCapacity: true)
@@ -116,6 +128,7 @@ extension Replica {
             self.electionDeadline = self.standsNotBefore + self.random.below(self.electionTimeout)
             return
         }
+        // A replica that would lead badly gives the others one timeout's start. It then stands, as its log may be the best.
         if self.readiness != .ready, !self.hasHeldBack {
             self.hasHeldBack = true
             return self.armElection(now: now)
@@ -159,7 +172,8 @@ extension Replica {
     private mutating func considerPreElected(now: Instant, into effects: inout Effects) {
         let granted = self.granted
         guard self.role == .preCandidate, Quorum.decides(self.membership, { granted.contains($0) }) else { return }
-        guard now >= self.needsAllUntil || self.membership.voters.allSatisfy(granted.contains) else { return }
+        let mayGoWithMajority = now >= self.needsAllUntil
+        guard mayGoWithMajority || self.membership.voters.allSatisfy(granted.contains) else { return }
         self.stand(now: now, into: &effects)
     }
 
@@ -173,12 +187,13 @@ extension Replica {
         self.askAll(.vote(self.candidacy), term: self.term, into: &effects)
     }
 
-    /// A candidate's own vote counts only once it is durable, like everyone's.
+    /// A candidate leads only once its own vote is durable. Otherwise it could restart, and vote for another in the same term.
     mutating func considerElected(now: Instant, into effects: inout Effects) {
         let granted = self.granted
         let me = self.configuration.me
-        let own = self.persistedHardStateVersion >= self.candidacyVersion
-        guard Quorum.decides(self.membership, { granted.contains($0) || ($0 == me && own) }), own else { return }
+        let isOwnVoteDurable = self.persistedHardStateVersion >= self.candidacyVersion
+        let hasMajority = Quorum.decides(self.membership) { granted.contains($0) || ($0 == me && isOwnVoteDurable) }
+        guard hasMajority, isOwnVoteDurable else { return }
         self.lead(now: now, into: &effects)
     }
 
@@ -194,25 +209,32 @@ extension Replica {
             self.showLeadership(to: message.from)
             return false
         }
+        // The denial carries our term, from which the asker learns that it is behind.
         guard message.term > self.term else {
             effects.sendNow.append(self.message(to: message.from, .preVoteReply(granted: false)))
             return false
         }
         if self.leader == message.from { self.loseLeader(now: now) }
+        // This replica may be about to suspect the leader too. So the request waits for a moment, and is not denied.
         if self.hasTrustedLeader, !candidacy.transfer {
             self.hold(message, now: now)
             return false
         }
         let grants = self.isAtLeastAsGood(candidacy) && !self.standsBefore(candidacy, of: message.from)
-        if grants, self.stoodBackFor?.member != message.from || self.stoodBackFor?.term != message.term {
-            // Once for each candidate and term: one that hears nobody asks for ever, and nobody else would be elected.
-            self.stoodBackFor = (message.from, message.term)
-            self.standBack(now: now)
-        }
-        effects.sendNow.append(
-            self.message(to: message.from, .preVoteReply(granted: grants), term: grants ? message.term : self.term))
+        if grants { self.standBackOnce(for: message.from, term: message.term, now: now) }
+        // A grant names the term that it is for. A denial names ours.
+        let replyTerm = grants ? message.term : self.term
+        effects.sendNow.append(self.message(to: message.from, .preVoteReply(granted: grants), term: replyTerm))
         if !grants, self.role == .preCandidate { self.askAgain(message.from, into: &effects) }
         return grants
+    }
+
+    /// A candidate that hears no answers asks for ever. If each of its requests put off our own candidacy, nobody would be
+    /// elected. So the replica stands back only once for each candidate and term.
+    private mutating func standBackOnce(for candidate: MemberID, term: Term, now: Instant) {
+        if let last = self.stoodBackFor, last.member == candidate, last.term == term { return }
+        self.stoodBackFor = (candidate, term)
+        self.standBack(now: now)
     }
 
     /// - Returns: whether it was granted.
@@ -221,6 +243,7 @@ extension Replica {
         _ message: Message, _ candidacy: Message.Candidacy, now: Instant, into effects: inout Effects
     ) -> Bool {
         guard !self.abstains else { return false }
+        // Where the catalog appoints, this message asks for no vote. It tells how far the sender's log goes.
         guard self.strategy.authority == .vote else {
             self.hear(Standing(member: message.from, term: message.term, log: candidacy), into: &effects)
             return false
@@ -229,20 +252,22 @@ extension Replica {
             effects.sendNow.append(self.message(to: message.from, .voteReply(granted: false)))
             return false
         }
-        if self.role == .leader, message.term > self.term, !candidacy.transfer, self.quorumLostAt == nil {
-            // A majority follows us: whoever asks did not see that yet.
+        let isNewTerm = message.term > self.term
+        if self.role == .leader, isNewTerm, !candidacy.transfer, self.quorumLostAt == nil {
+            // A majority still follows this leader, so it keeps its term, and shows the asker who leads.
             self.showLeadership(to: message.from)
             return false
         }
-        // Only by a new term: a late request of the election that it won says nothing.
-        if message.term > self.term, self.leader == message.from { self.loseLeader(now: now) }
-        if message.term > self.term, self.hasTrustedLeader, self.role != .leader, !candidacy.transfer {
+        // Our leader has given up only if it stands in a new term. Its request may be a late one of the election that it won.
+        if isNewTerm, self.leader == message.from { self.loseLeader(now: now) }
+        if isNewTerm, self.hasTrustedLeader, self.role != .leader, !candidacy.transfer {
             self.hold(message, now: now)
             return false
         }
-        if message.term > self.term { self.becomeFollower(of: nil, term: message.term, now: now, into: &effects) }
-        let isFree = self.hardState.votedFor == nil || self.hardState.votedFor == message.from
-        guard isFree, self.leader == nil, self.isAtLeastAsGood(candidacy) else {
+        if isNewTerm { self.becomeFollower(of: nil, term: message.term, now: now, into: &effects) }
+        // A second vote in one term could elect two leaders. A candidate with a worse log may lack a committed entry.
+        let isVoteFree = self.hardState.votedFor == nil || self.hardState.votedFor == message.from
+        guard isVoteFree, self.leader == nil, self.isAtLeastAsGood(candidacy) else {
             effects.sendNow.append(self.message(to: message.from, .voteReply(granted: false)))
             return false
         }
@@ -255,7 +280,8 @@ extension Replica {
     }
 
     mutating func receivePreVoteReply(_ message: Message, _ granted: Bool, now: Instant, into effects: inout Effects) {
-        // Who leads answers otherwise (`showLeadership`).
+        // A leader answers a pre-vote with an append (`showLeadership`). So if ours sends this reply, it leads no more. A grant
+        // names the term after the one in which it was asked for.
         let isOfOurTerm = message.term == self.term + (granted ? 1 : 0)
         if isOfOurTerm, message.from == self.leader, self.role == self.restingRole { self.loseLeader(now: now) }
         if !granted {
@@ -281,6 +307,8 @@ extension Replica {
 
     // MARK: Who is better
 
+    /// Raft's election restriction. Every majority includes a voter that has each committed entry, and that voter refuses a
+    /// candidate without it.
     private func isAtLeastAsGood(_ other: Message.Candidacy) -> Bool {
         LogPosition(term: other.lastTerm, index: other.lastIndex) >= max(self.end, self.configuration.floor)
     }
@@ -351,22 +379,25 @@ extension Replica {
         self.held.removeAll(keepingCapacity: true)
         for request in held {
             if !self.hasTrustedLeader {
-                switch request.message.body {
-                case .preVote(let candidacy):
-                    if self.receivePreVote(request.message, candidacy, now: now, into: &effects) { hasGranted = true }
-                case .vote(let candidacy):
-                    if self.receiveVote(request.message, candidacy, now: now, into: &effects) { hasGranted = true }
-                default: break
-                }
+                if self.answerHeld(request.message, now: now, into: &effects) { hasGranted = true }
             } else if now < request.until {
                 self.held.append(request)
-            } else if case .preVote = request.message.body {
-                effects.sendNow.append(self.message(to: request.message.from, .preVoteReply(granted: false)))
-                self.askLeader(into: &effects)
             } else {
+                if case .preVote = request.message.body {
+                    effects.sendNow.append(self.message(to: request.message.from, .preVoteReply(granted: false)))
+                }
                 self.askLeader(into: &effects)
             }
         }
         return hasGranted
+    }
+
+    /// - Returns: whether the request was granted.
+    private mutating func answerHeld(_ message: Message, now: Instant, into effects: inout Effects) -> Bool {
+        switch message.body {
+        case .preVote(let candidacy): return self.receivePreVote(message, candidacy, now: now, into: &effects)
+        case .vote(let candidacy): return self.receiveVote(message, candidacy, now: now, into: &effects)
+        default: return false
+        }
     }
 }

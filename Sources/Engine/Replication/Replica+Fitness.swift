@@ -12,14 +12,14 @@ public enum Fitness: UInt8, Sendable {
 /// leader's entries and applies what is committed, in memory. What rests on its disk waits, by the two outboxes: votes
 /// and acknowledgements leave when the writes before them are durable, if they ever are.
 ///
-/// Following a leader in a later term without having that term on disk breaks no promise:
+/// The replica may follow a leader in a later term without having that term on disk:
 ///
-/// 1. Who leads term 7 was elected: a majority has its vote for term 7 on disk, so nobody can win a term below 7 any
-///    more, nor term 7 again, whatever this replica forgets.
-/// 2. What it answers at once says less than a vote: that it follows term 7 now (read index), and how far the entries go
-///    that it has on disk. An entry of term 7 on disk brings the term back at the next start.
-/// 3. It would break one to adopt a term from a candidate, or from a denial: nobody may have been elected in it. So such
-///    a term is adopted only by one that can write it down.
+/// 1. The leader of term 7 was elected, so a majority has its votes on disk. Nobody can win term 7 again, or an earlier one,
+///    whatever this replica forgets.
+/// 2. What the replica answers at once promises less than a vote. It says that it follows term 7 now, and how far the entries
+///    on its disk go. An entry of term 7 on disk brings the term back at the next start.
+/// 3. That does not hold for a term from a candidate or from a denial, in which nobody may have been elected. So a replica
+///    adopts such a term only if it can write it down.
 ///
 /// A full disk has some room left (the journal's reserve). Where all disks become full together, the first entry of the next term
 /// goes there, without which nobody could read:
@@ -56,8 +56,8 @@ extension Replica {
         self.fitness == .fit || self.isDetached || self.memoryBytes < self.configuration.maxMemoryBytes
     }
 
-    /// Whether the leader may add an entry. On a full disk it is what came before everybody knew; a time entry for each key
-    /// that expires would soon use up the room.
+    /// Whether the leader's disk allows it to add an entry. A full disk has a little room left for the writes that were sent
+    /// before the other nodes knew. A time entry for each key that expires would soon use that room up.
     func mayPropose(_ kind: EntryKind) -> Bool {
         switch self.fitness {
         case .fit: true
@@ -75,14 +75,19 @@ extension Replica {
     /// At the leader: so many members' disks refuse that no write can be committed.
     public var lacksDisks: Bool {
         guard self.role == .leader else { return false }
-        let (me, isFit, peers) = (self.configuration.me, self.fitness == .fit, self.peers)
-        return self.strategy.committed(self.membership, by: me, from: 0) { member in
+        let me = self.configuration.me
+        let isFit = self.fitness == .fit
+        let peers = self.peers
+        // Suppose that each working disk had taken entry 1, and ask the strategy whether that would commit it.
+        let committed = self.strategy.committed(self.membership, by: me, from: 0) { member in
             let takesWrites = member == me ? isFit : peers.first { $0.member == member }?.readiness != .unable
             return takesWrites ? 1 : 0
-        } == 0
+        }
+        return committed == 0
     }
 
-    /// The leader goes on, and counts nothing: its window is the peer's way to hold it up, and the disk must not be.
+    /// Tells the leader that the entries have arrived, but are not durable. The leader does not count them, but goes on
+    /// sending. Without an answer its window would fill up, and a sick disk would stop this replica from following.
     mutating func answerFromMemory(
         _ leader: MemberID, _ upTo: LogIndex, round: UInt64, into effects: inout Effects
     ) {
@@ -100,8 +105,8 @@ extension Replica {
         }
     }
 
-    /// The disk is well again: what was only received is acknowledged as it becomes durable. Nobody would ask, where the
-    /// leader has nothing more to send.
+    /// Acknowledges what was only reported as received, as far as it has become durable. A leader that has nothing more to
+    /// send would never ask for that.
     mutating func acknowledgeReceived(into effects: inout Effects) {
         guard let received = self.receivedUpTo else { return }
         guard received.term == self.term, let leader = self.leader, self.role != .leader else {
@@ -130,7 +135,7 @@ extension Replica {
         }
     }
 
-    /// Of a write the hard state is durable, and not yet the entries before it.
+    /// The hard state of a write is durable, although the entries before it are not yet.
     public mutating func promised(_ ticket: WriteTicket, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         self.persistedHardStateVersion = max(self.persistedHardStateVersion, ticket.hardStateVersion)

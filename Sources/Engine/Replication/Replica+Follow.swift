@@ -12,9 +12,9 @@ extension Replica {
         }
         guard self.isWellFormed(append, message) else { return }
         if self.isAbstaining || (self.isParting && message.term == self.term) {
-            // An acknowledgement confirms a term too, as a vote does. Answered when the abstention ends.
-            if message.term >= self.unanswered?.term ?? 0 { self.unanswered = message }
-            return
+            // An acknowledgement confirms a term, as a vote does, so a replica that abstains gives none. One that is parting
+            // has to put its tail aside before the leader's entries may replace it.
+            return self.postpone(message)
         }
         guard self.follow(message.from, term: message.term, now: now, into: &effects) else { return }
 
@@ -24,18 +24,20 @@ extension Replica {
         guard self.log.isWhole else {
             return self.receiveAppendOverHoles(message, append, isNewRound: isNewRound, now: now, into: &effects)
         }
-        // What is committed is equal everywhere: an append that begins before matches as far as that.
-        let known = append.previousIndex < self.log.baseIndex
-        if !known, self.log.term(at: append.previousIndex) != append.previousTerm {
-            // 1. Copies of disks are restored. This one has a later state, with its log's beginning where the leader has another
-            //    entry.
-            // 2. Rejected, the leader tries before that, where nothing can be compared, and hears that it matches: for ever.
+        // The log's base is agreed, so it is equal everywhere. An append that begins before it needs no comparison.
+        let beginsBeforeBase = append.previousIndex < self.log.baseIndex
+        if !beginsBeforeBase, self.log.term(at: append.previousIndex) != append.previousTerm {
+            // A mismatch among agreed entries means that the two logs have different histories. Rejecting it would not end:
+            //
+            // 1. Copies of disks are restored. This log's base is at an index where the leader has another entry.
+            // 2. After a rejection the leader tries before the base, hears that the logs match, and is rejected again.
             guard append.previousIndex > self.agreedIndex else {
                 effects.divergences.append((append.previousIndex, message.from))
                 return
             }
             return self.reject(append, of: message.from, into: &effects)
         }
+        // The entries are dropped, but the round is confirmed, as the leader's reads wait for that.
         guard self.hasRoomInMemory else {
             if isNewRound { self.answer(message.from, .following, round: append.round, into: &effects) }
             return
@@ -44,22 +46,26 @@ extension Replica {
         for entry in append.entries where entry.index > self.log.baseIndex {
             if let term = self.log.term(at: entry.index) {
                 if term == entry.term {
+                    // The entry is here already. Cutting the log for a repeated append would drop acknowledged entries.
                     guard self.log.hash(at: entry.index) == entry.hash else {
                         effects.divergences.append((entry.index, message.from))
                         return
                     }
                     continue
                 }
+                // Another entry stands here. No correct leader replaces one that is agreed.
                 guard entry.index > self.agreedIndex else {
                     effects.divergences.append((entry.index, message.from))
                     return
                 }
+                // Under primary-backup, clients may have heard of our entries. They go to the quarantine first.
                 guard self.strategy.fateOfTail == .replaced else {
                     self.unanswered = message
                     return self.beginParting(after: entry.index - 1, into: &effects)
                 }
                 self.truncate(after: entry.index - 1, into: &effects)
             }
+            // The terms have matched so far. If the hashes do not, one of the two logs is damaged.
             guard entry.index == self.log.lastIndex + 1, entry.previousHash == self.log.lastHash else {
                 effects.divergences.append((entry.index, message.from))
                 return
@@ -70,12 +76,14 @@ extension Replica {
         if hasAppended { self.awaitLeader(now: now) }
         let matched = max(append.previousIndex + UInt64(append.entries.count), self.log.baseIndex)
         let upTo = min(matched, self.log.lastIndex)
+        // The commit index counts only as far as this append has shown the logs to match. Our entries beyond that may be an
+        // earlier leader's, and may yet be replaced.
         if append.commit > self.commitIndex { self.commitIndex = max(self.commitIndex, min(append.commit, upTo)) }
         self.noteMatched(upTo, agreed: append.agreed)
         if !hasAppended, upTo <= self.durableIndex {
-            // Nothing to wait for. A commit index alone asks for no answer.
+            // All of it is durable already, so the answer need not wait. A commit index alone asks for no answer.
             if append.entries.isEmpty, upTo == self.log.lastIndex, self.isLogFull {
-                // "It matches" would ask for more.
+                // If the leader heard that the logs match, it would send more entries, for which there is no room.
                 if isNewRound { self.answer(message.from, .following, round: append.round, into: &effects) }
             } else if isNewRound || !append.entries.isEmpty {
                 self.answer(message.from, .matched(upTo), round: append.round, into: &effects)
@@ -85,6 +93,7 @@ extension Replica {
         if self.fitness != .fit || !self.isWhole {
             return self.answerFromMemory(message.from, upTo, round: append.round, into: &effects)
         }
+        // The round is confirmed at once, so that reads do not wait for this disk. The acknowledgement has to wait for it.
         if isNewRound { self.answer(message.from, .following, round: append.round, into: &effects) }
         effects.sendAfterPersist.append(
             self.message(
@@ -100,14 +109,15 @@ extension Replica {
         self.answer(leader, outcome, round: append.round, into: &effects)
     }
 
-    /// Follows the leader of this term; false where this is not one.
+    /// Accepts the sender as the leader of `term`, which is not before ours.
+    /// - Returns: false if this replica may not adopt the term, or leads it itself.
     mutating func follow(_ leader: MemberID, term: Term, now: Instant, into effects: inout Effects) -> Bool {
         if term > self.term {
             guard !self.isAbstaining else { return false }
             self.becomeFollower(of: leader, term: term, now: now, into: &effects)
         } else if self.leader != leader || self.role == .preCandidate || self.role == .candidate {
             guard self.role != .leader else { return false }
-            // What a leader sends that does not hear us arrives all the same, and calms nobody.
+            // A leader that does not hear us can still send. So its messages do not end a candidacy that a doubt has begun.
             if self.role == .preCandidate, self.leader == leader, self.isDoubted(leader.node) { return true }
             self.becomeFollower(of: leader, term: term, now: now, into: &effects)
         }
@@ -117,9 +127,9 @@ extension Replica {
         return true
     }
 
-    /// A leader is waited for without end, as failure detection watches it; not so one that the membership has without
-    /// a vote: it goes as soon as that is committed, alive, so that nobody would ever come to suspect it. Nor one whose
-    /// node is there with another disk.
+    /// A trusted leader is awaited without a deadline, because failure detection watches it. Any other leader gets an election
+    /// timeout, since no suspicion may ever come: one that has lost its vote steps down while it is alive, and a node that
+    /// has come back with another disk is alive too. The messages of a doubted leader do not put that deadline off.
     mutating func awaitLeader(now: Instant) {
         guard let leader = self.leader else { return }
         if self.hasTrustedLeader {
@@ -129,6 +139,8 @@ extension Replica {
         }
     }
 
+    /// Whether the entries are consecutive, and their terms neither fall nor pass the sender's. Otherwise a peer's bytes could
+    /// break an invariant of the log, and so stop this process.
     func isWellFormed(_ append: Message.Append, _ message: Message) -> Bool {
         var index = append.previousIndex
         var term = append.previousTerm
@@ -177,10 +189,13 @@ extension Replica {
         from leader: MemberID, term: Term, now: Instant, into effects: inout Effects
     ) -> Bool {
         defer { self.checkInvariants() }
+        // These are the conditions under which an append of that term would be handled.
         guard term >= self.term, term < Message.numberLimit, !self.isAbstaining, self.knowsEra(of: term),
             !self.isBeforeFloor(term)
         else { return false }
-        return self.follow(leader, term: term, now: now, into: &effects) && self.isWithoutTail
+        guard self.follow(leader, term: term, now: now, into: &effects) else { return false }
+        // The snapshot would replace a tail that has yet to go to the quarantine.
+        return self.isWithoutTail
     }
 
     /// Whether a snapshot that this term's leader has vouched for may take the log's place, whoever sends it.
@@ -212,6 +227,7 @@ extension Replica {
     /// 4. The leader, sure that B has 100, ignores each "my log ends at 40": B is never caught up.
     public mutating func install(_ mark: SnapshotMark, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
+        // An older snapshot would take back what is committed.
         guard mark.index > self.commitIndex, mark.index < Message.numberLimit else { return }
         self.newestSnapshot = mark
         if !self.isWhole { self.closeHoles(through: mark.index) }
@@ -220,6 +236,7 @@ extension Replica {
         if self.continues(mark) {
             self.log.compact(to: mark)
         } else {
+            // The journal's entries are of no use any more, and the tickets of writes under way must not confirm the new log.
             self.repairs.removeAll()
             self.log.reset(to: mark)
             self.truncations += 1

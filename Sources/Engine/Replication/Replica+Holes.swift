@@ -1,10 +1,12 @@
 /// A log with holes (`Log`): after *Protocol-Aware Recovery for Consensus-Based Storage* (Alagappan et al., FAST 2018).
 ///
-/// What was here is never denied: a replica stands and votes by its last (index, term), which is known, and a leader
-/// finds its log matching where the terms match, be the entries there or not. What rests on the entries themselves waits:
-/// it acknowledges nothing at or beyond its first hole, applies up to there, and does not lead with effect
-/// (`isRecovering`). Holes are filled by any peer, with or without a leader (`Filling`), by the leader's appends, or
-/// covered by a snapshot. What nobody can have acknowledged a recovering leader discards (`considerDiscard`).
+/// A replica never denies an entry that it has had. It stands and votes by its last index and term, which are always known,
+/// and its log matches a leader's wherever the terms do, whether or not the entries are there. Only what needs the entries
+/// themselves has to wait: the replica acknowledges and applies nothing from its first hole on, and does not serve as a leader
+/// (`isRecovering`).
+///
+/// Holes are filled by any peer, with or without a leader (`Filling`), or by the leader's appends, or a snapshot covers them.
+/// A recovering leader discards the entries that cannot have been committed (`considerDiscard`).
 extension Replica {
     /// Every entry is here, and durable where it was before.
     public var isWhole: Bool { self.log.isWhole && self.repairs.isEmpty }
@@ -41,16 +43,17 @@ extension Replica {
 
     /// An append to a log with holes.
     ///
-    /// Where an entry of it is known to be the one that stands at its index, all before it are too: holes below take the
-    /// leader's entries. Where one is known to be another, what stands there and after it goes, as with any conflict.
+    /// If one of its entries is known to be the one at that index here, so are all before it, and the holes below take the
+    /// leader's entries. If one is known to be another, our entries from there on are replaced, as in any conflict.
     ///
-    /// Between the two may be holes of which nothing is known. Such a one must neither take the leader's entry nor go:
+    /// Between the two there may be holes of which nothing is known. Such a hole must neither take the leader's entry, nor be
+    /// cut off:
     ///
-    /// 1. B's log is 1 2 _ _ 5 6; of 3 and 4 nothing is known but 4's hash, by 5. A leader of term 4 sends 3, of term 2.
-    /// 2. Took B it for its own, and were B's 3 another (B's 3 to 6 were never committed): the next leader, which has B's
-    ///    5 and 6, finds B's log equal at 6, and B applies a 3 that nobody else has.
-    /// 3. Did B cut its log after 2, and were 3 to 6 committed, with B's word for it: B's log ends at 2 now, and a
-    ///    candidate that has none of them wins with B's vote.
+    /// 1. B's log is 1 2 _ _ 5 6. Of 3 and 4 it knows only 4's hash, from entry 5. A leader of term 4 sends 3, of term 2.
+    /// 2. Suppose that B took it, and that B's own 3 was another one, never committed. The next leader has B's 5 and 6, and
+    ///    finds B's log equal at 6. B then applies a 3 that nobody else has.
+    /// 3. Suppose instead that B cut its log after 2, and that 3 to 6 were committed by B's acknowledgement. A candidate that
+    ///    has none of them then wins with B's vote.
     ///
     /// So B only says that it has seen it (`assumed`). The leader goes on, and comes to an entry that decides: at the
     /// latest its own first, whose term is above all in B's log. Or the holes are filled from above, where each entry's
@@ -60,6 +63,7 @@ extension Replica {
     ) {
         let base = self.log.baseIndex
         let previous = append.previousIndex
+        // Whether some entry shows that the logs match. Otherwise the append only continues what is `assumed`.
         var isProven = true
         if previous >= base {
             switch self.log.compare(previous, append.previousTerm, append.entries.first?.previousHash) {
@@ -80,33 +84,19 @@ extension Replica {
         let end = max(previous + UInt64(append.entries.count), base)
         func entry(_ index: LogIndex) -> Entry { append.entries[Int(index - previous - 1)] }
 
-        // From above, as what is known of one tells of those below.
+        // The logs are known to be equal up to `same`.
         var same = isProven ? start : 0
-        var other: LogIndex?
-        let within = min(end, self.log.lastIndex)
-        if within > start {
-            var bound = self.log.termBound(at: within)
-            var index = within
-            search: while index > start {
-                bound = min(bound, self.log.term(at: index) ?? .max)
-                switch self.log.compare(index, entry(index).term, entry(index).hash, bound: bound) {
-                case .same:
-                    same = index
-                    isProven = true
-                    break search
-                case .other: other = index
-                case .unknown: break
-                }
-                index -= 1
-            }
+        let comparison = self.compareWithLog(append, after: start, through: end)
+        if let highestSame = comparison.highestSame {
+            same = highestSame
+            isProven = true
         }
-        // Settled below: equal, by an entry above, though their own hash may yet show damage.
+        // The entries below an equal one are equal too, so they fill our holes. A term or hash that differs there is damage.
         if same > start {
             for index in start + 1...same {
                 let entry = entry(index)
-                let isEqual =
-                    self.log.term(at: index) ?? entry.term == entry.term
-                    && self.log.hash(at: index) ?? entry.hash == entry.hash
+                let ownTerm = self.log.term(at: index) ?? entry.term
+                let isEqual = ownTerm == entry.term && self.log.mayHave(entry.hash, at: index)
                 guard isEqual else {
                     effects.divergences.append((index, message.from))
                     return
@@ -114,22 +104,26 @@ extension Replica {
                 if self.log.hole(at: index) != nil { self.fill(entry, into: &effects) }
             }
         }
-        var first = other
+        // The leader's entries are taken from the first one that conflicts with ours, or else from the log's end.
+        var first = comparison.lowestOther
         if first == nil, end > self.log.lastIndex { first = self.log.lastIndex + 1 }
         var hasAppended = false
         if let first {
             let isReplaced = self.strategy.fateOfTail == .replaced
-            guard first > (isReplaced ? max(self.commitIndex, self.knownCommit) : self.agreedIndex) else {
+            // No correct leader replaces an agreed entry, even one that lies beyond a hole.
+            let lastAgreed = isReplaced ? max(self.commitIndex, self.knownCommit) : self.agreedIndex
+            guard first > lastAgreed else {
                 effects.divergences.append((first, message.from))
                 return
             }
+            // Under primary-backup, the entries that are to be replaced go to the quarantine first.
             guard isReplaced || first > self.log.lastIndex else {
                 self.unanswered = message
                 return self.beginParting(after: first - 1, into: &effects)
             }
             self.replace(append, from: first, after: max(same, start), into: &effects)
             for index in first...end {
-                guard self.log.hash(at: index - 1) ?? entry(index).previousHash == entry(index).previousHash else {
+                guard self.log.mayHave(entry(index).previousHash, at: index - 1) else {
                     effects.divergences.append((index, message.from))
                     return
                 }
@@ -139,8 +133,9 @@ extension Replica {
             same = end
             isProven = true
         } else if same < end {
-            let last = end > start ? entry(end).term : append.previousTerm
-            self.assumed = (end, last, self.term)
+            // Nothing has decided about the last entries. The leader's next append may continue after them all the same.
+            let lastTerm = end > start ? entry(end).term : append.previousTerm
+            self.assumed = (index: end, entryTerm: lastTerm, leaderTerm: self.term)
         }
         if hasAppended { self.awaitLeader(now: now) }
         self.knownCommit = max(self.knownCommit, min(append.commit, same))
@@ -153,34 +148,58 @@ extension Replica {
             }
             return
         }
+        // The leader may send more, but must not count these entries yet. Only what is proven is acknowledged later.
         if isProven { self.noteReceived(same) }
         self.answer(message.from, .received(end), round: append.round, into: &effects)
     }
 
-    /// Makes room for the leader's entries from `first` on, in whose place others stand, or nothing. Of the holes below it
-    /// down to `start`, of which nothing was known, the leader's entries are the ones from now on. They take their places
-    /// before the rest goes, so that there is no moment at which the log ends before what it had.
+    /// Compares the append's entries after `start` with those of this log. It goes downwards, and stops at the first entry
+    /// that is equal, because that one vouches for all below it.
+    private func compareWithLog(
+        _ append: Message.Append, after start: LogIndex, through end: LogIndex
+    ) -> (highestSame: LogIndex?, lowestOther: LogIndex?) {
+        let top = min(end, self.log.lastIndex)
+        guard top > start else { return (highestSame: nil, lowestOther: nil) }
+        var lowestOther: LogIndex?
+        // Terms only rise along a log, so a hole's term is at most that of the nearest known entry above it.
+        var bound = self.log.termBound(at: top)
+        for index in (start + 1...top).reversed() {
+            let entry = append.entries[Int(index - append.previousIndex - 1)]
+            bound = min(bound, self.log.term(at: index) ?? .max)
+            switch self.log.compare(index, entry.term, entry.hash, bound: bound) {
+            case .same: return (highestSame: index, lowestOther: lowestOther)
+            case .other: lowestOther = index
+            case .unknown: break
+            }
+        }
+        return (highestSame: nil, lowestOther: lowestOther)
+    }
+
+    /// Makes room for the leader's entries from `first` on. The unknown holes between `start` and `first` take the leader's
+    /// entries. They are filled before the rest is cut off, so that the log never ends before what it had.
     private mutating func replace(
         _ append: Message.Append, from first: LogIndex, after start: LogIndex, into effects: inout Effects
     ) {
         for index in stride(from: start + 1, to: first, by: 1) where self.log.hole(at: index) != nil {
             self.fill(append.entries[Int(index - append.previousIndex - 1)], into: &effects)
         }
+        // The log is about to end at this hole, and the term of a log's last entry has to be known.
         if first == append.previousIndex + 1, let hole = self.log.hole(at: append.previousIndex), hole.term == nil {
             self.log.adopt(append.previousTerm, append.entries[0].previousHash, at: hole.index)
         }
         if first <= self.log.lastIndex { self.truncate(after: first - 1, into: &effects) }
     }
 
-    /// What the leaders have told of their commit index, as far as the entries are here.
+    /// Advances the commit index to what the leaders have told, but not into a hole, which could not be applied.
     mutating func settleCommit() {
-        let reach = min(self.knownCommit, (self.log.holes.first?.index ?? .max) - 1, self.log.lastIndex)
+        let beforeFirstHole = (self.log.holes.first?.index ?? .max) - 1
+        let reach = min(self.knownCommit, beforeFirstHole, self.log.lastIndex)
         self.commitIndex = max(self.commitIndex, reach)
     }
 
     // MARK: Filling
 
-    /// The entry that was here is here again.
+    /// Puts an entry back into its hole. It is not acknowledged before the repair is durable (`repairs`).
     mutating func fill(_ entry: Entry, into effects: inout Effects) {
         self.log.fill(entry)
         effects.writes.append(.repair(entry))
@@ -205,7 +224,8 @@ extension Replica {
         self.repairs.append((firstOpen, self.repairsWritten))
     }
 
-    /// Whether the log goes on after a snapshot that somebody else took: it has that entry, or, in a hole, cannot deny it.
+    /// Whether the entries after another replica's snapshot stay. They do if the log has the snapshot's last entry, or has a
+    /// hole there that may be it. Cutting the log at such a hole could deny acknowledged entries.
     func continues(_ mark: SnapshotMark) -> Bool {
         if self.log.isWhole { return self.log.hash(at: mark.index) == mark.hash }
         guard mark.index <= self.log.lastIndex else { return false }
@@ -229,7 +249,7 @@ extension Replica {
 
     // MARK: Leading
 
-    /// It was elected, as its log may be the best there is. It commits nothing by what it does not have.
+    /// A replica with holes can be elected, because its log may be the best there is. It serves only once they are closed.
     mutating func beginRecovery(now: Instant) {
         self.isRecovering = true
         self.round = 1
@@ -257,21 +277,21 @@ extension Replica {
     mutating func considerRecovered(into effects: inout Effects) {
         guard self.isRecovering, self.isWhole else { return }
         self.isRecovering = false
-        // What they matched so far is their base: where the logs meet is at the end, most likely.
+        // The peers have only seen appends that match every log. The logs most likely meet at the end.
         for at in self.peers.indices { self.peers[at].probe(from: self.log.lastIndex + 1) }
         self.beginTerm(into: &effects)
     }
 
-    /// Discards the lowest entry that is missing here and that nobody can have acknowledged, and all after it; of those
-    /// that a member has just said that it never had.
+    /// Discards the lowest missing entry that cannot have been committed, and all entries after it. It looks only at the
+    /// `denied` ones, of which a member has just said that it never had them.
     ///
-    /// An entry is committed where a majority has it. So it is not, and never will be, where so many voters never had it
-    /// that the others are no majority. Each has said so in this leader's term, which it had durably adopted:
+    /// An entry is committed if a majority has it. So it is not committed, and never will be, if so many voters never had it
+    /// that the others are no majority. Each has to say so in this leader's term, which it has durably adopted. Otherwise:
     ///
     /// 1. A leads term 5 and misses entry 7, of term 3. B, in term 4, says that it never had it.
     /// 2. D, which leads term 4 and has entry 7, is slow: it sends it to B now, which acknowledges. With D's and E's own
     ///    that is a majority of five: entry 7 is committed.
-    /// 3. C says that it never had it either. Did B's word count, A would discard what is committed.
+    /// 3. C says that it never had it either. If B's denial counted, A would discard a committed entry.
     ///
     /// A voter of term 5 acknowledges nothing of term 4 any more. And whoever leads later takes the entry from a log that
     /// still has it, or replaces it there, as with anything uncommitted: nothing rests on it. That this leader cuts its own

@@ -16,6 +16,7 @@ extension Replica {
         self.parting = nil
         self.isHandingOver = false
         self.isOutwaitingLease = self.promise.holdsBack(self.term, at: now)
+        // What peers acknowledged in an earlier term may have been replaced since, so the leader starts by knowing nothing.
         for at in self.peers.indices {
             var peer = Progress(
                 member: self.peers[at].member, next: self.log.lastIndex + 1, isConnected: self.peers[at].isConnected)
@@ -26,17 +27,20 @@ extension Replica {
         self.considerQuorum(now: now)
     }
 
+    /// Appends the term's first entry. Committing it also commits the entries of earlier terms, which may not be committed by
+    /// counting their copies (dissertation, section 3.6.2).
     mutating func beginTerm(into effects: inout Effects) {
+        // Nothing may follow a seal before the catalog has answered it. `configure` begins the term then.
         guard !self.isSealed else { return }
         self.uncommitted = 0
         self.inheritedIndex = self.log.lastIndex
         for index in self.commitIndex..<self.log.lastIndex {
             self.uncommitted += Log.memoryBytes(of: self.log.entry(at: index + 1))
         }
-        // Commits what stands before it, which may not be counted otherwise (dissertation, section 3.6.2). Where a tail may have
-        // been cut off it says so: streams of commands begin anew.
+        // The payload says that a tail may have been cut off, so that the nodes' streams of commands begin anew.
         let payload: [UInt8] = self.strategy.fateOfTail == .quarantined ? [1] : []
-        self.lag.begin(after: self.appendOwn(.empty, payload: payload, wall: self.log.lastTime, into: &effects))
+        let first = self.appendOwn(.empty, payload: payload, wall: self.log.lastTime, into: &effects)
+        self.lag.begin(after: first)
     }
 
     /// Adds an entry to the leader's own log. Peers get it with the next `flush`, while our disk still writes it.
@@ -65,6 +69,7 @@ extension Replica {
     ) -> ProposeResult {
         defer { self.checkInvariants() }
         self.lag.now = now
+        // During a handover the successor has to have the whole log, so the log must not grow.
         guard self.role == .leader, self.transfer == nil, !self.holdsProposals, self.mayPropose(kind) else {
             return .notLeader
         }
@@ -76,8 +81,8 @@ extension Replica {
         return .accepted(index)
     }
 
-    /// Who has everything lacks something from now on (`standsStill`): the last sign of movement may be hours old, where nothing was
-    /// written since.
+    /// Starts the clock of each peer that has had everything so far. In an idle group its last progress may be hours old,
+    /// and `standsStill` would take it for stuck as soon as it lacks the new entry.
     private mutating func beginWaiting(now: Instant) {
         for at in self.peers.indices where self.peers[at].match == self.log.lastIndex {
             self.peers[at].lastProgress = now
@@ -104,7 +109,11 @@ extension Replica {
     /// Check-quorum: where the detector holds so many for lost that no majority is left, the leader gives up after an
     /// election timeout, unless a round was confirmed since.
     mutating func considerQuorum(now: Instant) {
-        if self.hasQuorum { self.quorumLostAt = nil } else if self.quorumLostAt == nil { self.quorumLostAt = now }
+        if self.hasQuorum {
+            self.quorumLostAt = nil
+        } else if self.quorumLostAt == nil {
+            self.quorumLostAt = now
+        }
     }
 
     mutating func superviseLeadership(now: Instant, into effects: inout Effects) {
@@ -119,34 +128,40 @@ extension Replica {
         }
         let resendAfter = self.resendAfter
         for at in self.peers.indices where self.peers[at].isConnected {
-            let waits = self.peers[at].isProbing || !self.peers[at].inflight.isEmpty
-            guard waits, now >= self.peers[at].silentSince + resendAfter else { continue }
-            guard self.peers[at].isProbing else {
-                // The link or the peer's disk may be slow. An empty append follows them, which the peer rejects if they are lost.
-                // One whose log is full acknowledges only entries, so the second question repeats the last of them.
-                let peer = self.peers[at]
-                if peer.askedAt > peer.lastProgress, peer.round >= peer.roundSent,
-                    peer.next - 1 == peer.inflight.last?.last, peer.next - 1 > max(peer.match, self.log.baseIndex)
-                {
-                    self.peers[at].next -= 1
-                }
-                self.peers[at].askedAt = now
-                self.round += 1
-                continue
+            let awaitsAnswer = self.peers[at].isProbing || !self.peers[at].inflight.isEmpty
+            guard awaitsAnswer, now >= self.peers[at].silentSince + resendAfter else { continue }
+            if self.peers[at].isProbing {
+                self.probeAnew(at)
+                self.peers[at].lastProgress = now
+            } else {
+                self.askAboutInflight(at, now: now)
             }
-            self.probeAnew(at)
-            self.peers[at].lastProgress = now
         }
         if !self.readsOfRound.isEmpty, self.strategy.authority == .vote, now >= self.roundStarted + resendAfter {
-            // A later round confirms the one of the reads too, and unlike that one it is answered again.
+            // A peer answers each round only once, so a lost answer takes a new round. That confirms the reads' round too.
             self.roundStarted = now
             self.round += 1
         }
     }
 
-    /// What was under way to the peer is lost: find out where the logs meet. Where nothing is known of a peer its log
-    /// is taken to be as long as ours, and its answer says better. From the beginning it would get the whole log, or a
-    /// snapshot, at each fail-over.
+    /// Asks a silent peer whether it has the appends under way. They are not sent again, because its link or its disk may
+    /// only be slow. The new round makes `flush` send an empty append behind them, which the peer rejects if they are lost.
+    private mutating func askAboutInflight(_ at: Int, now: Instant) {
+        let peer = self.peers[at]
+        // A peer whose log is full answers an empty append with the round alone. So the second question repeats an entry.
+        let hasAnsweredOnlyRound = peer.askedAt > peer.lastProgress && peer.round >= peer.roundSent
+        if hasAnsweredOnlyRound {
+            let lastSent = peer.next - 1
+            let mayRepeat = lastSent == peer.inflight.last?.last && lastSent > max(peer.match, self.log.baseIndex)
+            if mayRepeat { self.peers[at].next = lastSent }
+        }
+        self.peers[at].askedAt = now
+        self.round += 1
+    }
+
+    /// Finds out where the logs meet, after what was under way to the peer is lost. A peer of which nothing is known is taken
+    /// to have all of our log, until its answer says otherwise. If the search began at the start, each failover would send
+    /// it the whole log, or a snapshot.
     mutating func probeAnew(_ at: Int) {
         let match = self.peers[at].match
         self.peers[at].probe(from: match > 0 ? match + 1 : self.log.lastIndex + 1)
@@ -175,13 +190,14 @@ extension Replica {
             self.owesQuorumCheck = true
         }
         if let leader = self.leader, leader.node == member.node, leader != member, self.role == self.restingRole {
-            // The leader's disk is gone, and the leader with it: nobody else would say so.
+            // The leader's node has another disk, so the leader is gone. That node is alive, so no suspicion will come.
             self.armElection(now: now)
         }
         if !self.connectedMembers.contains(member) { self.connectedMembers.append(member) }
         if self.toldReadiness?.leader == member { self.toldReadiness = nil }
         if !self.log.isWhole { self.filling.connected(member, now: now) }
         for at in self.peers.indices where self.peers[at].member == member {
+            // What was sent over the old connection may be lost, so all of it is said again.
             self.peers[at].isConnected = true
             self.peers[at].commitSent = 0
             self.peers[at].agreedSent = 0
@@ -220,8 +236,9 @@ extension Replica {
         guard self.role == .leader, let successor = self.successor(node, leavesAnyway: leavesAnyway) else {
             return false
         }
+        // The successor's election would otherwise wait for the promises that back the lease.
         self.releaseLease(into: &effects)
-        self.transfer = (successor, now + 2 * self.electionTimeout, false)
+        self.transfer = (to: successor, deadline: now + 2 * self.electionTimeout, isSent: false)
         if self.isRecovering, self.strategy.authority == .vote {
             // There is nothing to catch it up with, and nobody to wait for: it wins if its log is no worse than ours.
             self.transfer?.isSent = true
@@ -231,6 +248,7 @@ extension Replica {
         return true
     }
 
+    /// Lets the successor take over once it has the whole log on disk. With less, it could lose the election.
     mutating func considerTransfer(into effects: inout Effects) {
         guard let transfer = self.transfer, !transfer.isSent else { return }
         for peer in self.peers where peer.member == transfer.to && peer.match == self.log.lastIndex {
@@ -243,8 +261,10 @@ extension Replica {
     }
 
     mutating func receiveTimeoutNow(_ message: Message, now: Instant, into effects: inout Effects) {
-        guard message.term == self.term, message.from == self.leader, self.isVoter, !self.isAbstaining,
-            self.fitness == .fit, !self.isMembershipHidden, self.strategy.authority == .vote
+        // Such a candidacy skips the pre-vote and overrides the voters' trust, so only the present leader may ask for it.
+        guard message.term == self.term, message.from == self.leader else { return }
+        guard self.isVoter, !self.isAbstaining, self.fitness == .fit, !self.isMembershipHidden,
+            self.strategy.authority == .vote
         else { return }
         self.isTransferCandidate = true
         self.stand(now: now, into: &effects)

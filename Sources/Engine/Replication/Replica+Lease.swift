@@ -20,6 +20,7 @@ extension Replica {
 
     private var usesLeases: Bool { self.readPolicy.mode == .lease && self.strategy.allowsLeases }
 
+    /// A new leader does not know yet what is committed. One that hands over must hold no lease when its successor begins.
     private var mayReadByLease: Bool {
         self.usesLeases && self.hasCommittedInTerm && !self.isRecovering && self.transfer == nil && !self.holdsProposals
     }
@@ -52,7 +53,7 @@ extension Replica {
         self.readsWaiting.removeAll(keepingCapacity: true)
     }
 
-    /// The next leader then need not wait.
+    /// Gives up the lease, and cancels the peers' promises, so that the next leader need not wait for their end.
     mutating func releaseLease(into effects: inout Effects) {
         guard let request = self.lease.release() else { return }
         self.tellPeers(.lease(.release, stamp: request.at.nanoseconds), term: request.term, into: &effects)
@@ -80,17 +81,17 @@ extension Replica {
     }
 
     mutating func grantLease(now: Instant, into effects: inout Effects) {
-        guard let request = self.leaseRequest.take(), request.term == self.term, request.from == self.leader else {
-            return
-        }
+        guard let request = self.leaseRequest.take() else { return }
+        // A later input of this turn may have deposed the sender.
+        guard request.term == self.term, request.from == self.leader else { return }
         // A leader that is in doubt is about to be replaced, and a new promise would only delay that.
-        guard self.usesLeases, !self.isAbstaining, self.hasTrustedLeader,
-            self.promise.give(in: self.term, stamp: request.stamp, now: now)
-        else { return }
+        guard self.usesLeases, !self.isAbstaining, self.hasTrustedLeader else { return }
+        guard self.promise.give(in: self.term, stamp: request.stamp, now: now) else { return }
         effects.sendNow.append(self.message(to: request.from, .lease(.grant, stamp: request.stamp)))
     }
 
-    /// The vote is written at once, so that the old leader gets no further promise.
+    /// Sends a vote, or holds it back until this replica's promise has ended. The caller has adopted the new term already,
+    /// so the old leader gets no further promise meanwhile.
     mutating func sendVote(to candidate: MemberID, now: Instant, into effects: inout Effects) {
         if self.promise.holdsBack(self.term, at: now) {
             self.withheldVote = (candidate, self.term)

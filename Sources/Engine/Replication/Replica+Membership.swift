@@ -13,6 +13,7 @@ extension Replica {
         guard !self.isRecovering else { return .recovering }
         guard self.hasCommittedInTerm, !self.isSealed else { return .notLeader }
         let current = self.memberships[self.memberships.count - 1]
+        // Majorities are only sure to overlap from one membership to the next, so the last change has to be complete.
         guard current.membership.outgoing.isEmpty, current.index <= self.commitIndex, !voters.isEmpty else {
             return .full
         }
@@ -75,7 +76,7 @@ extension Replica {
         if self.role == .follower || self.role == .learner { self.role = self.isVoter ? .follower : .learner }
     }
 
-    /// What a commit brings about for a leader: the end of a joint change, or its own end where it votes no more.
+    /// After a commit, notes whether the leader has to end a joint membership, or step down because it has lost its vote.
     mutating func membershipCommitted() {
         let current = self.memberships[self.memberships.count - 1]
         guard self.role == .leader, self.strategy.authority == .vote, current.index > 0,
@@ -84,7 +85,7 @@ extension Replica {
         self.owesMembership = !current.membership.outgoing.isEmpty || !self.isVoter
     }
 
-    /// Pays what `membershipCommitted` noted, where effects are at hand.
+    /// Does what `membershipCommitted` has noted. That function cannot, because it has no `Effects`.
     mutating func settleMembership(now: Instant, into effects: inout Effects) {
         guard self.owesMembership, self.role == .leader else { return }
         self.owesMembership = false
@@ -127,8 +128,9 @@ extension Membership {
 
     /// Bytes of `encoded`.
     public var encodedCount: Int {
-        12 + 20 * (self.voters.count + self.outgoing.count + self.learners.count)
-            + (self.seal > 0 ? 16 : self.registerVersion > 0 ? 8 : 0)
+        let lists = 12 + 20 * (self.voters.count + self.outgoing.count + self.learners.count)
+        if self.seal > 0 { return lists + 16 }
+        return self.registerVersion > 0 ? lists + 8 : lists
     }
 
     /// Nil where the bytes are not such an encoding.

@@ -7,7 +7,7 @@ extension Replica {
     public mutating func read(ticket: UInt64, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         if self.role == .leader {
-            // Who recovers says nothing: the caller asks again in a while, and nothing piles up here.
+            // A recovering leader drops the read, so that none pile up here. The caller asks again after a while.
             guard !self.isRecovering else { return }
             self.readsWaiting.append(WaitingRead(ticket: ticket, from: nil, index: 0))
         } else if let leader = self.leader {
@@ -25,12 +25,13 @@ extension Replica {
         self.readsWaiting.append(WaitingRead(ticket: ticket, from: message.from, index: 0))
     }
 
-    /// Starts a round for the reads that wait, where none is under way and the commit index is the group's own: a new
-    /// leader does not know what is committed before an entry of its term is.
+    /// Starts a round for the reads that wait. They cannot join a round that is under way, because a peer may have confirmed
+    /// that one before they arrived.
     mutating func startRound(now: Instant, into effects: inout Effects) {
-        guard !self.readsWaiting.isEmpty, self.readsOfRound.isEmpty, self.hasCommittedInTerm, !self.isSealed else {
-            return
-        }
+        guard !self.readsWaiting.isEmpty, self.readsOfRound.isEmpty else { return }
+        // A new leader does not know what is committed before an entry of its own term is. And after a seal, the catalog may
+        // have appointed a primary of whom the voters know nothing.
+        guard self.hasCommittedInTerm, !self.isSealed else { return }
         swap(&self.readsWaiting, &self.readsOfRound)
         for at in self.readsOfRound.indices { self.readsOfRound[at].index = self.commitIndex }
         self.round += 1
@@ -48,6 +49,7 @@ extension Replica {
             member == me || peers.contains { $0.member == member && $0.round >= round }
         }
         guard isConfirmed else { return }
+        // A majority still followed when the round began, so the time until this leader gives up counts from then.
         if self.quorumLostAt != nil { self.quorumLostAt = self.roundStarted }
         self.answerReadsOfRound(into: &effects)
     }

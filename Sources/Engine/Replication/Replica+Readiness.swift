@@ -9,15 +9,18 @@ public enum Readiness: UInt8, Sendable, Comparable, BitwiseCopyable {
     public static func < (a: Readiness, b: Readiness) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// A leader that wants to hand over has to know who would do better. So each replica tells the leader that it follows when it
-/// becomes unready, and when it is ready again; of whom nothing is heard, in this term and over this connection, is ready.
-/// Without this leadership went by the length of the log alone:
+/// A leader that wants to hand over has to know who would do better. So each replica tells its leader when its readiness
+/// changes. A replica that has said nothing, in this term and over this connection, counts as ready.
 ///
-/// 1. A leads, and its disk is sick. B's is sick too; C lags by an entry.
-/// 2. A waits for B, which never acknowledges, for two election timeouts; nobody proposes anything meanwhile.
+/// If the successor were chosen by the length of its log alone, a handover could stall:
+///
+/// 1. A leads, and its disk is sick. B's is sick too, and C lags by an entry.
+/// 2. A waits for B, which never acknowledges, for two election timeouts. Nobody proposes anything meanwhile.
+///
+/// Or it could go round in circles:
 ///
 /// 1. A leads. Its state is in doubt, and so is B's.
-/// 2. A hands over to B, which has the most of the log, and B hands over to A, for as long as both are at it.
+/// 2. A hands over to B, which has the most of the log, and B hands over to A, for as long as both are in doubt.
 extension Replica {
     var readiness: Readiness {
         if self.fitness != .fit || self.isMembershipHidden { return .unable }
@@ -55,17 +58,20 @@ extension Replica {
         self.peers.contains { $0.member == member && $0.readiness == .unable }
     }
 
-    /// The voter to hand over to: the one that is named, or, of those within reach that would do better, the one with the
-    /// most of the log; where this leader goes in any case, of those that can lead at all. Nil: it goes on leading.
+    /// The voter to hand over to, or nil if this replica is to go on leading.
+    /// - Parameters:
+    ///   - node: the one that is wanted, ready or not. With nil, the best voter that is within reach is chosen.
+    ///   - leavesAnyway: any voter that can lead will do. Otherwise it has to be ready, or readier than this replica.
     func successor(_ node: NodeID?, leavesAnyway: Bool) -> MemberID? {
-        let own = leavesAnyway ? .unable : max(self.readiness, .reluctant)
+        let readinessToBeat: Readiness = leavesAnyway ? .unable : max(self.readiness, .reluctant)
         var best: Progress?
-        for peer in self.peers
-        where peer.isConnected && self.membership.voters.contains(peer.member)
-            && !self.suspected.contains(peer.member.node)
-            && (node == nil ? peer.readiness < own : peer.member.node == node)
-            && (best == nil || self.isBetterSuccessor(peer, than: best!))
-        {
+        for peer in self.peers {
+            guard peer.isConnected, self.membership.voters.contains(peer.member),
+                !self.suspected.contains(peer.member.node)
+            else { continue }
+            let isWanted = node == nil ? peer.readiness < readinessToBeat : peer.member.node == node
+            guard isWanted else { continue }
+            if let rival = best, !self.isBetterSuccessor(peer, than: rival) { continue }
             best = peer
         }
         return best?.member

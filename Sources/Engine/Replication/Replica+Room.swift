@@ -1,10 +1,10 @@
-/// A log has a limit in memory. It is there for the time in which no snapshot can be written, so that nothing can go from
-/// the log (docs/decisions/0016-bounded-log.md). Whoever is at the limit says nothing of what it does not take: its leader
-/// goes on with the others, and finds out where the logs meet when there is room again.
+/// A log has a limit in memory, for the times in which no snapshot can be written, so that no entry can be dropped
+/// (docs/decisions/0016-bounded-log.md). A follower at the limit silently leaves entries out. Its leader goes on with the
+/// others, and finds out where the logs meet when there is room again.
 ///
-/// A follower takes only one checkpoint beyond: it learns the commit index all the same, so that it applies what it has and
-/// can take a snapshot of that. A leader refuses what clients want. It still proposes what brings a snapshot (a checkpoint),
-/// and what it cannot lead without (its term's first entry, a change of members); all of them are small, and rare.
+/// A follower takes one checkpoint beyond the limit. It still learns the commit index, so it can apply what it has and take a
+/// snapshot of that. A leader at the limit refuses clients' commands. It still proposes checkpoints, which bring a snapshot, and
+/// the entries that it cannot lead without: its term's first one, and changes of members. All of those are small and rare.
 ///
 /// The limit is twice as high for a follower that does not know its log to be committed, as after a start:
 ///
@@ -15,18 +15,23 @@ extension Replica {
     public var isLogFull: Bool { self.log.memoryBytes >= self.logLimit }
     package var logBytes: Int { self.log.memoryBytes }
 
-    /// So many bytes are this log's part of a limit that it shares with others. One that has them is full until it is told again, but
-    /// only where most of it is committed, so that a snapshot makes room: as above, logs that are not known to be would stand in each
-    /// other's way for ever.
-    package mutating func share(log bytes: Int) { self.logShare = (bytes, self.log.memoryBytes >= bytes) }
+    /// Sets this log's part of a limit that it shares with other logs. A log that has used its part up is full until the next
+    /// call, unless most of it is uncommitted. No snapshot could shorten such logs, and they would block each other for ever.
+    package mutating func share(log bytes: Int) {
+        self.logShare = (bytes: bytes, isUsedUp: self.log.memoryBytes >= bytes)
+    }
 
     private var logLimit: Int {
-        let (bytes, limit) = (self.log.memoryBytes, self.configuration.maxLogBytes)
-        guard bytes >= (self.logShare.isUsedUp ? min(limit, self.logShare.bytes) : limit) else { return limit }
+        let bytes = self.log.memoryBytes
+        let limit = self.configuration.maxLogBytes
+        let lowestLimit = self.logShare.isUsedUp ? min(limit, self.logShare.bytes) : limit
+        // Counting the uncommitted bytes visits their entries, so it is done only for a log that has reached a limit.
+        guard bytes >= lowestLimit else { return limit }
         if self.isHalted { return 2 * limit }
-        let open = self.log.memoryBytes(after: self.commitIndex)
-        if bytes < limit { return open > bytes / 2 ? limit : bytes }
-        return open > limit / 2 ? 2 * limit : limit
+        let uncommittedBytes = self.log.memoryBytes(after: self.commitIndex)
+        let isOnlyShareUsedUp = bytes < limit
+        if isOnlyShareUsedUp { return uncommittedBytes > bytes / 2 ? limit : bytes }
+        return uncommittedBytes > limit / 2 ? 2 * limit : limit
     }
 
     func hasRoom(for kind: EntryKind) -> Bool {
@@ -36,7 +41,7 @@ extension Replica {
         }
     }
 
-    /// Leaves the entries away for which there is no room. Those whose places are in the log need none. O(entries).
+    /// Removes the append's entries for which there is no room. Those at indexes that the log has need none. O(entries).
     func cut(_ append: inout Message.Append) {
         guard let last = append.entries.last, last.index > self.log.lastIndex else { return }
         let limit = self.logLimit

@@ -1,25 +1,28 @@
-/// Another authority is to give out a group's terms: the catalog in place of its voters, or the other way round. First its leader
-/// *seals* the log: the last entry names the members, and the version of the catalog's record that the change is made of. When all
-/// members have it on disk the leader asks for the change, and leads on in a new era.
+/// A change between the two authorities that give out a group's terms: its voters and the catalog. The leader first *seals* the
+/// log with an entry that names the members, and the version of the catalog's record that the change is based on. When all
+/// members have that entry on disk, the leader asks the catalog for the change, and leads on in a new era.
 ///
 /// Where a group votes anybody may come to lead it meanwhile. So nothing is added after a seal before the catalog has answered, not
 /// even the first entry of a later leader's term, and no read is answered:
 ///
 /// 1. A seals the log, and asks for in-sync. It stands still for a moment, and B is elected.
 /// 2. The catalog makes A the primary.
-/// 3. Had B gone on, what it committed with C would be in nobody's log but theirs, and A would acknowledge beside it.
+/// 3. If B went on, it would commit entries with C that A lacks, while A acknowledges other entries as the primary.
 extension Replica {
     /// The log ends with a seal, and the catalog has not answered it, as far as is known here.
     public var isSealed: Bool {
         let seal = self.memberships[self.memberships.count - 1].membership.seal
-        return self.strategy.authority == .vote && seal > 0 && seal >= self.appointment?.version ?? 0
+        guard self.strategy.authority == .vote, seal > 0 else { return false }
+        // The catalog answers a seal by raising the version of the group's record.
+        let recordVersion = self.appointment?.version ?? 0
+        return seal >= recordVersion
     }
 
     /// Nothing is added to the log: who leads next, or how, is about to be decided.
     public var holdsProposals: Bool { self.isHandingOver || self.isSealed }
 
-    /// Whether the log's end is sealed for a change that is made of this version of the record, by this leader in its term. Who
-    /// finds the seal of another one does not know what became of it.
+    /// Whether this leader has sealed the log in its own term, for a change based on this version of the record. A leader that
+    /// finds an earlier leader's seal does not know what became of that change.
     public func hasSealed(_ version: UInt64) -> Bool {
         self.role == .leader && self.log.lastTerm == self.term
             && self.memberships[self.memberships.count - 1].membership.seal == version

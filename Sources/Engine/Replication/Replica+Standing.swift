@@ -1,4 +1,4 @@
-/// How far a member's log goes, as it says in a term that nobody leads: then it takes nothing more of earlier ones.
+/// How far a member's log goes. The member says so in a term that nobody leads, so no earlier leader can add to it any more.
 public struct Standing: Sendable, BitwiseCopyable {
     public var member: MemberID
     public var term: Term
@@ -13,23 +13,26 @@ extension Standing {
     }
 }
 
-/// Where a leader may acknowledge what others lack (`Strategy.fateOfTail`).
+/// Failovers under primary-backup, where a leader acknowledges entries that the others lack (`Strategy.fateOfTail`).
 ///
-/// - Who leads next is asked for: each member adopts a term that nobody leads, and says how far its log goes. The system
-///   group's leader appoints who has the most.
-/// - What the next leader lacks is put aside by whoever has it, on disk, before it is cut off.
-/// - `agreedIndex` is how far that can never happen. Snapshots end there.
+/// - The catalog gives out a term that nobody leads. Each member adopts it, and says how far its log goes. The system
+///   group's leader then appoints the member that has the most.
+/// - The entries that the new leader lacks are a *tail*. A replica that has one *parts* from it: it puts the entries aside
+///   on disk, and only then cuts them off.
+/// - No tail reaches back to `agreedIndex`, so snapshots end there.
 extension Replica {
     static let standingInterval = Nanoseconds.milliseconds(100)
 
     /// Committed, and never to be taken back.
     public var agreedIndex: LogIndex { self.strategy.fateOfTail == .replaced ? self.commitIndex : self.agreed }
 
-    /// What may be applied now. In a new term whoever leads shows first what the log is: clients are not answered from what may
-    /// be cut off in a moment.
+    /// The last entry that may be applied now.
     public var applicableIndex: LogIndex {
         guard self.strategy.fateOfTail == .quarantined, self.role != .leader else { return self.commitIndex }
-        return self.log.lastTerm < self.term || self.isDetached ? self.agreed : self.commitIndex
+        // Until the new leader has shown its log, what the old one committed may be cut off at any moment. And a detached
+        // replica has no log from which to rebuild its state after that.
+        let appliesOnlyAgreed = self.log.lastTerm < self.term || self.isDetached
+        return appliesOnlyAgreed ? self.agreed : self.commitIndex
     }
 
     /// Whether an applied state at or after `index`, which its leader has committed, is one of the leader's log.
@@ -41,9 +44,11 @@ extension Replica {
             || (self.matched.term == self.term && self.matched.index >= index)
     }
 
+    /// An append has shown that this log equals the leader's up to `index`. The leader's `agreed` counts only that far.
     mutating func noteMatched(_ index: LogIndex, agreed: LogIndex) {
         guard self.strategy.fateOfTail == .quarantined else { return }
-        self.matched = (self.matched.term == self.term ? max(self.matched.index, index) : index, self.term)
+        let matchedBefore = self.matched.term == self.term ? self.matched.index : 0
+        self.matched = (index: max(matchedBefore, index), term: self.term)
         self.agreed = max(self.agreed, min(agreed, index, self.commitIndex))
     }
 
@@ -54,7 +59,8 @@ extension Replica {
         self.lag.forget(before: self.agreed)
     }
 
-    /// How far it may commit, for those that are behind.
+    /// How much of `wanted` the leader may commit without leaving a member that counts more than `maxLag` behind. It also
+    /// notes since when each member has held commits up, for `standsStill`.
     mutating func withinLag(_ wanted: LogIndex) -> LogIndex {
         var limit = wanted
         for at in self.peers.indices {
@@ -64,16 +70,18 @@ extension Replica {
             }
             let reach = self.lag.reach(from: self.peers[at].match, self.maxLag)
             let isHeldUp = reach < wanted
-            if isHeldUp != (self.peers[at].holdsUpSince != nil) {
-                self.peers[at].holdsUpSince = isHeldUp ? self.lag.now : nil
+            if !isHeldUp {
+                self.peers[at].holdsUpSince = nil
+            } else if self.peers[at].holdsUpSince == nil {
+                self.peers[at].holdsUpSince = self.lag.now
             }
             limit = min(limit, reach)
         }
         return limit
     }
 
-    /// Until when a peer is not sent what it lacks: nobody waits for that, and many small appends cost the leader and every disk
-    /// more than a large one.
+    /// Until when the leader gathers entries for a peer before it sends them, or nil if they go now. It does so only while
+    /// nobody waits for them there. Many small appends cost the leader and every disk more than a large one.
     func restsUntil(_ at: Int) -> Instant? {
         guard self.strategy.fateOfTail == .quarantined, self.peers[at].next > self.peers[at].wanted,
             self.hasCommittedInTerm, self.transfer == nil, !self.holdsProposals
@@ -81,8 +89,8 @@ extension Replica {
         return self.lag.restsUntil(self.peers[at].next, self.maxLag)
     }
 
-    /// Entries up to here are waited for at a node, or whether it has them: they go there at once.
-    /// - Parameter node: nil: at all.
+    /// Somebody waits for the entries up to `index` to reach a node, so they are sent without the usual rest.
+    /// - Parameter node: nil for all peers.
     /// - Returns: whether the next `flush` sends something for it.
     @discardableResult
     public mutating func hasten(_ node: NodeID?, through index: LogIndex) -> Bool {
@@ -112,7 +120,7 @@ extension Replica {
     public func standings(in term: Term) -> [Standing] { self.standings.filter { $0.term == term } }
 
     mutating func hear(_ standing: Standing, into effects: inout Effects) {
-        // That it came.
+        // The reply is no vote. It only confirms that the standing has arrived.
         effects.sendNow.append(self.message(to: standing.member, .voteReply(granted: true)))
         guard !self.standings.contains(where: { $0.member == standing.member && $0.term > standing.term }) else {
             return
@@ -125,8 +133,8 @@ extension Replica {
     mutating func considerStanding(now: Instant, into effects: inout Effects) {
         guard self.isVacant else { return self.considerTail(into: &effects) }
         if let toldStanding, toldStanding.term == self.term, now < toldStanding.at + Self.standingInterval { return }
-        // The term, and all that it speaks of, is on disk. Who has holes cannot tell whether they are of what was agreed: it
-        // waits for somebody who has the entries, and others lead meanwhile.
+        // The replica may be appointed for what it says, so the term and the whole log have to be on disk. A replica with holes
+        // cannot tell whether they are among the agreed entries. It waits for a peer that has them, and others lead meanwhile.
         guard !self.isDetached, self.persistedHardStateVersion == self.hardStateVersion, self.isWhole,
             self.durableIndex == self.lastIndex
         else { return }
@@ -145,9 +153,10 @@ extension Replica {
 
     // MARK: What the next leader lacks
 
+    /// The replica is putting a tail aside. A parting that began in an earlier term is void.
     public var isParting: Bool { self.parting.map { $0.term == self.term } ?? false }
 
-    /// By what the catalog says of the terms: also where nobody shows where the logs part, but sends a snapshot.
+    /// Finds a tail by the catalog's history of terms. No append shows where the logs part if the leader sends a snapshot.
     private mutating func considerTail(into effects: inout Effects) {
         guard self.role != .leader, !self.isAbstaining, !self.isParting, let appointment, appointment.term == self.term,
             appointment.primary != nil, self.lastIndex > self.agreed
@@ -185,9 +194,9 @@ extension Replica {
         effects.tail = index
     }
 
-    /// Entries after `index` are on disk elsewhere, and go. Not so where the group has moved on meanwhile: the next leader may
-    /// have them.
-    /// - Returns: whether they went.
+    /// Cuts off the entries after `index`, which the caller has put aside on disk. They stay if the term has changed
+    /// meanwhile, because the next leader may have them.
+    /// - Returns: whether they were cut off.
     public mutating func part(after index: LogIndex, now: Instant, into effects: inout Effects) -> Bool {
         defer { self.checkInvariants() }
         guard let parting, self.isParting, parting.after == index, self.role != .leader, index >= self.agreed,

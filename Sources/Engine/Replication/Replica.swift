@@ -1,82 +1,38 @@
-/// Settings of a replica. Times are lengths; all limits are a replica's or a peer's own.
-public struct ReplicaConfiguration: Sendable {
-    public var group: GroupID
-    /// Until the catalog says otherwise (`Replica.configure`).
-    public var strategy = Strategy.consensus
-    public var me: MemberID
-    public var hashKey: HashKey
-    public var seed: UInt64
-    /// While no trusted leader is known, a candidacy begins after a time drawn from [this, twice this).
-    public var electionTimeout: Nanoseconds = .milliseconds(300)
-    /// A peer that leaves appends without an answer for this long is asked whether it has them.
-    public var resendAfter: Nanoseconds = .seconds(1)
-    /// How long a candidate's request waits for this replica to come to suspect the leader too.
-    public var heldVote: Nanoseconds = .milliseconds(100)
-    public var maxInflightAppends = 256
-    public var maxInflightBytes = 8 << 20
-    public var maxAppendBytes = 1 << 20
-    /// Entries that are agreed already go to a peer only by `sendBacklog`.
-    package var pacesBacklog = false
-    /// Proposals beyond this many bytes not yet committed are refused.
-    public var maxUncommittedBytes = 64 << 20
-    /// A replica on a sick disk takes in entries up to so many bytes. Its leader waits then.
-    public var maxMemoryBytes = 64 << 20
-    /// A leader whose disk is full still proposes up to so many bytes.
-    public var maxLastBytes = 1 << 20
-    /// Bytes of log in memory (`Log.memoryBytes`) beyond which no more entries are taken in, but for a leader's few small
-    /// ones that bring it to a snapshot.
-    public var maxLogBytes = 1 << 30
-    /// This member may have had a copy before, and deleted it with all that it had promised: an entry that was committed when it
-    /// was a member no more. Until its log is there again it does not stand, votes as if it had that entry, and follows nobody of an
-    /// earlier term.
-    ///
-    /// 1. A, B and C found a group. It moves to D, E and F; A and B delete their copies. C is away.
-    /// 2. A is to have a copy again, and begins with an empty log.
-    /// 3. C comes back. By its log it needs the vote of A alone, and would lead beside D.
-    package var floor = LogPosition()
-    /// The same on all replicas. With 0 this one neither takes nor grants a lease.
-    package var leaseLength: Nanoseconds = 0
-    /// An earlier process may have given a `LeasePromise` that lasts until then.
-    package var promisedUntil = Instant(nanoseconds: 0)
-
-    public init(group: GroupID, me: MemberID, hashKey: HashKey, seed: UInt64) {
-        self.group = group
-        self.me = me
-        self.hashKey = hashKey
-        self.seed = seed
-    }
-}
-
-/// What a replica starts from.
-public struct RestoredReplica: Sendable {
-    public var hardState: HardState
-    public var snapshot: SnapshotMark?
-    /// By index, from the snapshot on; with the holes contiguous.
-    public var entries: [Entry]
-    /// Members where neither the snapshot nor an entry says otherwise.
-    public var membership: Membership
-    /// By index. The last entry's term is known, be it a hole.
-    public var holes: [Hole]
-
-    public init(
-        hardState: HardState, snapshot: SnapshotMark?, entries: [Entry], membership: Membership, holes: [Hole] = []
-    ) {
-        self.hardState = hardState
-        self.snapshot = snapshot
-        self.entries = entries
-        self.membership = membership
-        self.holes = holes
-    }
-}
-
-/// One member of a group: Raft (Ongaro, *Consensus: Bridging Theory and Practice*, Stanford 2014), pure.
+/// One member of a group, which keeps a copy of the group's log. It is Raft (Ongaro, *Consensus: Bridging Theory and
+/// Practice*, Stanford 2014), and the place to begin reading this module.
 ///
-/// Inputs are calls, each with the present time; what is to be done about them is added to an `Effects`. It knows no
-/// clock, socket, disk or random source, and never waits. Bytes from peers never trap; a broken invariant does.
+/// ## Model
 ///
-/// Beyond the dissertation: failure detection lies outside, per pair of nodes (`suspect`, `trust`), so that an idle
-/// group sends nothing; and competing candidates are ordered by their logs, so that the survivors of a lost leader do
-/// not split the vote.
+/// A replica knows no clock, socket, disk or random source, and never waits. Its inputs are calls that carry the present
+/// time, and it adds what is to be done about them to an `Effects`. The caller sends the messages, makes the writes durable,
+/// reports that to `persisted`, and calls `flush` at the end of each turn. Bytes from peers never trap, but a broken
+/// invariant does.
+///
+/// Three indexes divide the log:
+///
+/// - `durableIndex`: the entries up to here are on this replica's disk, without a gap.
+/// - `commitIndex`: the entries up to here count, so clients may hear of them. They need not be on this disk yet.
+/// - `agreedIndex`: no failover takes the entries up to here back. It is below `commitIndex` only under primary-backup.
+///
+/// The replica differs from the dissertation in these ways:
+///
+/// - Failures are detected outside, for each pair of nodes (`suspect`, `trust`, `doubt`), so an idle group sends nothing.
+/// - Competing candidates are ordered by their logs, so the survivors of a lost leader do not split the vote.
+/// - The catalog can appoint the leader in place of an election (`Strategy`, `Replica+Appointment`).
+/// - A replica goes on following if its log has lost entries (`Replica+Holes`), or its disk is sick (`Replica+Fitness`).
+///
+/// ## Invariants
+///
+/// 1. A term has at most one leader. A replica votes once in a term, and its vote counts only when it is durable.
+/// 2. An index and a term name one entry, and all entries before it. A peer that shows another hash there is reported in
+///    `Effects.divergences`, and its entry is not taken.
+/// 3. A replica acknowledges only what is durable. `Effects.sendAfterPersist` holds the answer back until then.
+/// 4. A leader commits the entries of earlier terms only together with one of its own, and answers no read before that.
+/// 5. An agreed entry is never replaced. An entry that is only committed is put aside on disk before it is cut off
+///    (`Replica+Standing`).
+/// 6. A leader answers a read only under a lease, or if its leadership was confirmed after the read had arrived.
+///
+/// `checkInvariants` checks after each input what one replica can check alone. The simulator checks whole groups.
 public struct Replica: ~Copyable {
     public let configuration: ReplicaConfiguration
     public internal(set) var role: Role = .follower
@@ -84,11 +40,11 @@ public struct Replica: ~Copyable {
     public internal(set) var leader: MemberID?
     public internal(set) var log: Log
     public internal(set) var commitIndex: LogIndex
-    /// Where a leader commits what others may lack: how much of it they all have.
+    /// Under primary-backup, the last entry that all members that count have. Read it through `agreedIndex`.
     var agreed: LogIndex
     /// Last index of this log that is durable here.
     public internal(set) var persistedIndex: LogIndex
-    /// A leader's: an entry of its own term is committed, so that its commit index is the group's.
+    /// This replica leads, and has committed an entry of its own term. Only then is its commit index the group's.
     public internal(set) var hasCommittedInTerm = false
     /// Leads, and closes the holes of its log first: it proposes nothing, sends no entry and confirms no read.
     public internal(set) var isRecovering = false
@@ -102,15 +58,17 @@ public struct Replica: ~Copyable {
     package var isSlow = false
 
     var random: Random
+    /// Counts the hard states that were given to the journal. The next property is the last of them that is durable.
     var hardStateVersion: UInt64 = 0
     var persistedHardStateVersion: UInt64 = 0
+    /// Counts truncations, so that `persisted` can recognize a write whose entries have been replaced since.
     var truncations: UInt64 = 0
     var repairsWritten: UInt64 = 0
-    /// Holes that are filled, and not yet durably, by the number of the write. Nearly always empty.
+    /// The holes whose entries are back but not yet durable, each with the number of its write. Nearly always empty.
     var repairs: [(index: LogIndex, number: UInt64)] = []
-    /// Holes: how far the leaders' commit index is known to reach beyond the first.
+    /// The commit index that leaders have told a log with holes. `commitIndex` itself stops before the first hole.
     var knownCommit: LogIndex = 0
-    /// Holes of which nothing is known: up to here the leader of this term has shown entries that may be theirs.
+    /// The last entry that a leader has sent for a hole of which nothing is known (`receiveAppendOverHoles`).
     var assumed: (index: LogIndex, entryTerm: Term, leaderTerm: Term)?
     var filling = Filling()
     var isAbstaining = false
@@ -118,20 +76,22 @@ public struct Replica: ~Copyable {
     var logShare = (bytes: Int.max, isUsedUp: false)
     /// What the disk can do.
     public internal(set) var fitness = Fitness.fit
-    /// Proposed by a leader whose disk is full: bytes on that disk.
+    /// The disk space taken by what this leader has proposed since its disk became full.
     var lastBytes = 0
-    /// Taken in by a replica that is not fit: bytes, and how far its log equals that of the leader of the term.
+    /// The bytes of the entries that this replica has taken in while it was not fit.
     var memoryBytes = 0
-    /// Nothing of this log is written any more.
+    /// Nothing of this log is written any more (`Replica+Detached`).
     public internal(set) var isDetached = false
+    /// How far the log equals that of this term's leader, while some of that still has to be acknowledged.
     var receivedUpTo: (index: LogIndex, term: Term)?
-    /// What was acknowledged last of that.
+    /// The part of `receivedUpTo` that has been acknowledged.
     var acknowledgedUpTo: LogIndex = 0
-    /// Has nothing to serve from: others are to stand first. Stands all the same where nobody else came to lead within an
-    /// election timeout, as its log may be the best there is.
+    /// The replica has no state to serve from, so it lets others stand first. If nobody comes to lead within an election
+    /// timeout, it stands all the same, because its log may be the best there is.
     public var isReluctant = false
     /// Its state waits for a later entry, so no snapshot will make room for that one.
     package var isHalted = false
+    /// It was not ready to lead, and has let one election timeout pass for that reason (`beginCandidacy`).
     var hasHeldBack = false
     /// Memberships by the index they came with, oldest first; the last one counts.
     var memberships: [(index: LogIndex, membership: Membership)]
@@ -139,14 +99,14 @@ public struct Replica: ~Copyable {
 
     // Election.
     var suspected: [NodeID] = []
-    /// Live, and do not answer this node, or get no answer from it (`doubt`).
+    /// Nodes that live but do not answer this one, and nodes that live but get no answer from this one (`doubt`).
     var mute: [NodeID] = []
     var deaf: [NodeID] = []
-    /// A leader that gave up, as nobody answered it, lets others stand first until then; how often it did so since it last
-    /// committed anything.
+    /// A leader that gave up because nobody answered it lets others stand first until then.
     var standsNotBefore = Instant(nanoseconds: 0)
     /// Until then, or until a leader is known, a candidacy needs every voter (`awaitAllVoters`).
     var needsAllUntil = Instant(nanoseconds: 0)
+    /// How often this replica has given up in that way since it last committed anything as a leader.
     var timesGivenUp = 0
     /// Whom this replica stood back for last, and in which term.
     var stoodBackFor: (member: MemberID, term: Term)?
@@ -157,39 +117,44 @@ public struct Replica: ~Copyable {
     var isTransferCandidate = false
     var held: [HeldRequest] = []
 
-    /// Who has a data connection, members or not: one may become a member while it is connected. One a node: of two
-    /// incarnations of it the one that connected last.
+    /// The peers that have a data connection, including those that are no members, as they may become members. A node is
+    /// listed once, with the incarnation that connected last.
     var connectedMembers: [MemberID] = []
-    /// The newest append that came while this replica abstains.
+    /// An append that could not be handled when it came. `flush` handles it as soon as that is possible (`postpone`).
     var unanswered: Message?
 
     // Leading.
     var peers: [Progress] = []
+    /// Each append carries this number, and followers echo it. Raising it asks them whether they still follow.
     var round: UInt64 = 0
+    /// The reads for which no confirmation has been asked yet, and those for which one is under way.
     var readsWaiting: [WaitingRead] = []
     var readsOfRound: [WaitingRead] = []
+    /// The first round that began after all of `readsOfRound` had arrived.
     var roundOfReads: UInt64 = 0
     var roundStarted = Instant(nanoseconds: 0)
     var quorumLostAt: Instant?
     var transfer: (to: MemberID, deadline: Instant, isSent: Bool)?
     /// Did not take over when it was last asked to.
     var lastFailedSuccessor: MemberID?
+    /// The bytes of the entries beyond the commit index.
     var uncommitted: Int = 0
-    /// A committed membership asks for something that needs effects.
+    /// The next `flush` has to end a joint membership, or this replica's leadership (`settleMembership`).
     var owesMembership = false
     /// The membership changed since `flush` last looked whether a majority is there.
     var owesQuorumCheck = false
 
     // Where the catalog gives out terms.
     public internal(set) var appointment: Appointment?
-    /// Its members, and who was asked into the set without the outcome being known.
+    /// The members that count: those of the appointment, and the `admitted`.
     var appointed: Membership?
+    /// The members that this primary asks into the in-sync set, until it knows the outcome (`admit`).
     var admitted: [MemberID] = []
     /// The log's end when this leader's term began: none of it may be missing, as any of it may be committed.
     var inheritedIndex: LogIndex = 0
     var questions: UInt64 = 0
     var question: Question?
-    /// What was in the log when the last question that was answered came up.
+    /// The log's end at the time of the last question that the catalog has confirmed.
     var confirmedIndex: LogIndex = 0
     /// How far members that count may be behind what is committed.
     public var maxLag = MaxLag()
@@ -208,7 +173,7 @@ public struct Replica: ~Copyable {
     package internal(set) var readPolicy = ReadPolicy()
     var lease: ReadLease
     var promise: LeasePromise
-    /// The newest of this turn.
+    /// The newest request for a lease in this turn. `flush` answers it.
     var leaseRequest: (from: MemberID, term: Term, stamp: UInt64)?
     var withheldVote: (candidate: MemberID, term: Term)?
     /// Leads, and commits nothing until its own promise to an earlier leader has ended.
@@ -253,6 +218,7 @@ public struct Replica: ~Copyable {
                 self.memberships.append((entry.index, membership))
             }
         }
+        // A sick disk can have taken an entry, but not the record of its term (`Replica+Fitness`).
         if self.log.lastTerm > self.hardState.term {
             self.hardState = HardState(term: self.log.lastTerm, votedFor: nil)
         }
@@ -323,12 +289,17 @@ public struct Replica: ~Copyable {
     public mutating func receive(_ message: Message, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         guard message.group == self.configuration.group, message.to == self.configuration.me,
-            message.from != self.configuration.me, message.term < Message.numberLimit,
-            !self.isBeforeFloor(message.term),
-            message.term >= self.term || self.isMember(message.from) || message.isForAnyone
+            message.from != self.configuration.me
         else { return }
+        // A term beyond the limit would let a peer's bytes make our own counting overflow.
+        guard message.term < Message.numberLimit else { return }
+        // A deleted copy of this member may have helped to end that term (`ReplicaConfiguration.floor`).
+        guard !self.isBeforeFloor(message.term) else { return }
+        // A member in an earlier term is still heard, so that it can learn the term from the answer.
+        guard message.term >= self.term || self.isMember(message.from) || message.isForAnyone else { return }
+        // What a commit index promises depends on the strategy of its era, which only the catalog can tell.
         guard self.knowsEra(of: message.term) else {
-            if case .append = message.body, message.term >= self.unanswered?.term ?? 0 { self.unanswered = message }
+            if case .append = message.body { self.postpone(message) }
             return
         }
         switch message.body {
@@ -341,6 +312,7 @@ public struct Replica: ~Copyable {
         case .timeoutNow: self.receiveTimeoutNow(message, now: now, into: &effects)
         case .readIndex(let ticket): self.receiveReadIndex(message, ticket, into: &effects)
         case .readIndexReply(let ticket, let index):
+            // An index from anybody but the present leader may lack writes that a later leader has committed.
             if let index, message.term == self.term, message.from == self.leader {
                 effects.reads.append((ticket, index))
             } else {
@@ -350,6 +322,12 @@ public struct Replica: ~Copyable {
         case .entriesWanted(let wanted): self.receiveEntriesWanted(message, wanted, into: &effects)
         case .entries(let answers): self.receiveEntries(message, answers, now: now, into: &effects)
         }
+    }
+
+    /// Keeps an append for a later `flush`, unless one of a later term is kept already.
+    mutating func postpone(_ append: Message) {
+        let keptTerm = self.unanswered?.term ?? 0
+        if append.term >= keptTerm { self.unanswered = append }
     }
 
     /// A write is durable. One that was overtaken confirms nothing:
@@ -401,7 +379,7 @@ public struct Replica: ~Copyable {
         }
         if self.role == .leader { self.flushLeader(now: now, into: &effects) }
         self.tellReadiness(into: &effects)
-        // After the append that says who leads: what is said of missing entries counts in this term alone.
+        // This follows the append that says who leads, because a peer's denial of an entry counts only in this term.
         if !self.log.isWhole { self.considerFilling(now: now, into: &effects) }
     }
 
@@ -446,6 +424,7 @@ public struct Replica: ~Copyable {
         self.persistedIndex = min(self.persistedIndex, index)
         if !self.repairs.isEmpty { self.repairs.removeAll { $0.index > index } }
         self.journal(.truncate(self.configuration.group, after: index), into: &effects)
+        // A membership counts from when its entry is in the log, so it ends with that entry.
         var isChanged = false
         while self.memberships.count > 1, self.memberships[self.memberships.count - 1].index > index {
             self.memberships.removeLast()
@@ -455,6 +434,8 @@ public struct Replica: ~Copyable {
         self.noteTicket(into: &effects)
     }
 
+    /// Describes all that has been given to the journal so far. A detached replica has written nothing, so a ticket would
+    /// make entries count as durable that are on no disk.
     func noteTicket(into effects: inout Effects) {
         guard !self.isDetached else { return }
         effects.ticket = WriteTicket(

@@ -6,45 +6,47 @@
 /// other nodes go on. A command is in the log by then, and does the same to every node, at every start: nothing is lost, and the
 /// cluster serves again with a program in which the call ends.
 public protocol StateMachine: AnyObject {
-    /// Total: any bytes give a reply or an error, the same on every replica.
+    /// Applies a command. Any bytes have to give a reply or an error, and the same one on every replica.
     func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion
     /// Changes nothing. Answered at the client's node, from an applied state no older than the request.
     func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion
-    /// Whether a query takes little and is done at once, whatever the budget: such a read may be answered between two commands
+    /// Whether a query is small, and completes at once whatever the budget. Such a read may be answered between two commands
     /// of an entry. O(1).
     func isQuick(_ query: UnsafeRawBufferPointer) -> Bool
     /// Nobody wants the read that has paused, or is worked on, any longer.
     func abandonRead()
-    /// Before the log: bytes that the state may grow by, 0 where it surely does not. The node refuses what its limits
-    /// cannot take. O(command).
+    /// The bytes by which the command may grow the state, or 0 if it surely does not. The node asks before the command enters
+    /// the log, and refuses what its limits cannot take. O(command).
     func growth(by command: UnsafeRawBufferPointer) throws(Refusal) -> Int
-    /// Before the log: whether the command is there to make room on the disks. It is taken also where they are full, as far as the
+    /// Whether the command serves to make room on the disks. Such a command enters the log even if they are full, as far as the
     /// journal's reserve reaches. O(command).
     func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool
-    /// Before the log: how large the reply may be, as far as the state of now tells; 0 where it is small.
+    /// How large the reply may be by the present state, or 0 if it is small. The node asks before the command enters the log.
     func expectedReplyBytes(_ command: UnsafeRawBufferPointer) -> Int
-    /// `count` commands are about to be applied, each u32 length and bytes, for whoever has memory fetched ahead. The
-    /// bytes are valid until `announcedEnd`, which comes also where a command pauses.
+    /// Shows the next `count` commands, each as a u32 length and its bytes, so that the machine can prefetch their memory. The
+    /// bytes are valid until `announcedEnd`, which is also called if a command pauses.
     func announce(_ commands: UnsafeRawBufferPointer, count: Int)
     func announcedEnd()
     /// Whether queries are announced too, before they are read.
     var wantsReadsAnnounced: Bool { get }
-    /// When time alone changes the state (expiry): the leader then commits an entry without a command.
+    /// When time alone will next change the state, as by an expiry. The leader then commits an entry without a command.
     var nextChange: WallTime? { get }
-    /// At the end of each entry, also of one without commands: what is over by its time goes.
+    /// Called at the end of each entry, even one without commands, to remove what has expired by the entry's time.
     func advance(_ call: inout Call)
-    /// A node's run has opened its session, in the place of `endedRun`, 0 where it had none: what hung on the connections of
-    /// that one is over.
+    /// A node's run has opened its session in the place of `endedRun`, which is 0 if there was none. Whatever depended on the
+    /// connections of the ended run is over.
     func began(_ run: Run, of node: NodeID, after endedRun: Run, _ call: inout Call)
-    /// Holds fast the state of now, while commands go on. Equal states give equal blocks: they are hashed and compared.
+    /// Begins a checkpoint of the present state, while commands go on. Equal states have to give equal blocks, because the
+    /// replicas hash and compare them.
     func beginCheckpoint()
-    /// The next bytes of it, `maxBytes` at most; none where that takes more than a turn. Not called again after the last ones.
+    /// The checkpoint's next bytes, at most `maxBytes`. There may be none, if making them takes more than a turn. It is not
+    /// called again after the last block.
     func nextBlock(maxBytes: Int) -> CheckpointBlock
     /// Nobody wants what is left of the checkpoint.
     func cancelCheckpoint()
-    /// Into a fresh machine, in order. Blocks cut the checkpoint as `nextBlock` did; the last one may be empty.
+    /// Loads a checkpoint into a fresh machine. The blocks come in order, as `nextBlock` cut them. The last one may be empty.
     func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws
-    /// Something beside the log depends on this member: its vote is not taken meanwhile.
+    /// Whether something beside the log depends on this member. If so, the member keeps its vote for now.
     func needs(_ member: MemberID) -> Bool
     /// Bytes that the state takes.
     var usedMemory: Int { get }
@@ -84,17 +86,17 @@ public struct CheckpointBlock: Sendable {
 
 public enum Completion: Sendable {
     case done
-    /// The budget is spent: the same call again next turn, with an empty reply, and no other before it.
+    /// The budget is spent. The node repeats the call in its next turn, with an empty reply, and makes no other before it.
     case paused
-    /// On a thread of its own: the same call again once it has asked the node for a turn, or earlier.
+    /// The work goes on in a thread of its own. The node repeats the call once the machine has asked for a turn, or earlier.
     case working
-    /// Reads only: something is over by `clock` and not by the state's time, which has to move on first.
+    /// For reads only: something has expired by `Call.clock` but not by the state's time, which has to advance first.
     case needsTime
 }
 
 /// What surrounds one command or query. The engine keeps one and lends it again: `reply` keeps its capacity.
 public struct Call {
-    /// Of the entry; in a read, of the last one applied.
+    /// The entry's index. In a read, it is that of the last entry applied.
     public var index: LogIndex
     /// The entry's. It alone decides expiry, `now()` and the like.
     public var time: WallTime
@@ -113,11 +115,11 @@ public struct Call {
     /// Of the entry: bytes of the state's contents beyond which a command must not grow them. Decided by what every replica
     /// counts alike.
     public var stateLimit = Int.max
-    /// Of the entry, for commands. All nodes' programs know it, so a command that is new, or does something else since a version,
-    /// does so from there on alone: nodes with the program of before come to the same state. 2: before any was agreed on.
+    /// For commands, the entry's protocol version, which all nodes know. A new command, or a new effect of an old one, applies
+    /// only from its version on, so that nodes with an older program come to the same state. It is 2 before any was agreed on.
     public var version: UInt16 = 2
-    /// For this node alone: a message published, a key that is ready, contents to keep or delete. They leave before the
-    /// reply, each once: not again where the log is applied anew.
+    /// News for this node alone, such as a published message, a key that is ready, or contents to keep or delete. Notices leave
+    /// before the reply. They are not given again when the log is replayed.
     public var notices: [[UInt8]] = []
 
     public init(

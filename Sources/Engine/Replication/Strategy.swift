@@ -67,8 +67,8 @@ extension Strategy {
         case .consensus: return Quorum.committed(members, durable)  // a majority has it
         case .inSync: return members.voters.lazy.map(durable).min() ?? 0  // all that count have it
         case .primaryBackup:
-            // The primary has it. Its term begins when all that count have what it began with: so what a crash cuts off is of
-            // one term, and no more than that may be behind.
+            // The primary's own disk suffices, but only once all that count have the first entry of its term. So the entries
+            // that a crash cuts off are all of one term.
             let agreed = members.voters.lazy.map(durable).min() ?? 0
             return agreed < first ? agreed : durable(leader)
         }

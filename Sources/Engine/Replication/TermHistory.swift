@@ -27,14 +27,15 @@ public struct TermHistory: Hashable, Sendable {
 
     public init(_ beginnings: [Beginning] = []) { self.beginnings = beginnings }
 
-    /// A leader begins with a log whose last entry this is. Later terms than that entry's came to nothing.
+    /// Records that a leader begins with a log that ends at `index`, with an entry of the term `last`. The terms after
+    /// `last` have come to nothing, because none of their entries is in that log.
     public mutating func begin(_ term: Term, after index: LogIndex, of last: Term, isOfEra: Bool = false) {
         self.beginnings.removeAll { $0.term > last }
         self.beginnings.append(Beginning(term: term, after: index, isOfEra: isOfEra))
         if self.beginnings.count > Self.kept { self.beginnings.removeFirst() }
     }
 
-    /// How far a log is this one, at least from `agreed` on, which it is in any case. O(terms).
+    /// The last index up to which `log` belongs to this history. It is never below `agreed`. O(terms).
     func end(of log: borrowing Log, agreed: LogIndex) -> LogIndex {
         var index = log.lastIndex
         while index > agreed {
@@ -42,15 +43,21 @@ public struct TermHistory: Hashable, Sendable {
                 index -= 1
                 continue
             }
-            // Of a term before all that are known.
             guard let at = self.beginnings.lastIndex(where: { $0.term <= term }) else {
-                return self.beginnings.count < Self.kept ? index : agreed
+                // The entry is older than all beginnings. A history that is full may have forgotten the one that cut it off.
+                let isComplete = self.beginnings.count < Self.kept
+                return isComplete ? index : agreed
             }
-            let end = at + 1 < self.beginnings.count ? self.beginnings[at + 1].after : .max
-            if self.beginnings[at].includes(term) { return max(agreed, min(index, end)) }
+            if self.beginnings[at].includes(term) { return max(agreed, min(index, self.lastIndex(ofBeginning: at))) }
+            // The entry's term came to nothing, so the search goes on below that term.
             index = log.lastIndex(atOrBelow: index, withTermAtMost: term - 1)
         }
         return agreed
+    }
+
+    /// Where the next leader took over from this one, or `.max` for the latest.
+    private func lastIndex(ofBeginning at: Int) -> LogIndex {
+        at + 1 < self.beginnings.count ? self.beginnings[at + 1].after : .max
     }
 
     /// The first term whose leader lacked an entry; nil where none is known.
@@ -59,12 +66,14 @@ public struct TermHistory: Hashable, Sendable {
     }
 
     /// Whether a later leader began without any entry of this term, so that its beginning is forgotten.
-    func hasDropped(_ term: Term) -> Bool { term < self.beginnings.last?.term ?? 0 && !self.has(0, of: term) }
+    func hasDropped(_ term: Term) -> Bool {
+        let latestTerm = self.beginnings.last?.term ?? 0
+        return term < latestTerm && !self.has(0, of: term)
+    }
 
     /// Whether an entry is in the log.
     public func has(_ index: LogIndex, of term: Term) -> Bool {
         guard let at = self.beginnings.lastIndex(where: { $0.term <= term }) else { return true }
-        let end = at + 1 < self.beginnings.count ? self.beginnings[at + 1].after : .max
-        return self.beginnings[at].includes(term) && index <= end
+        return self.beginnings[at].includes(term) && index <= self.lastIndex(ofBeginning: at)
     }
 }
