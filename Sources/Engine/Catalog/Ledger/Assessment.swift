@@ -9,7 +9,7 @@ package struct Assessment {
     package private(set) var incident: Incident?
     package let conditions: [NodeCondition]
     package let interruptions: [ServiceInterruption]
-    /// Of its latest fact.
+    /// The ledger's revision at the latest change of one of its facts.
     package let revision: UInt64
     /// No node that is present has more to add.
     package private(set) var isComplete: Bool
@@ -31,23 +31,27 @@ package struct Assessment {
     ) {
         self.conditions = (fault?.clues.map(\.condition) ?? []) + vacancies.flatMap(\.conditions)
         self.interruptions = interruptions
-        self.revision =
-            (self.conditions.map(\.filing) + interruptions.map(\.filing) + failovers.map(\.filing)).map(\.revision)
-            .max() ?? 0
+        let filings = self.conditions.map(\.filing) + interruptions.map(\.filing) + failovers.map(\.filing)
+        self.revision = filings.map(\.revision).max() ?? 0
         let awaited = interruptions.filter { !$0.isOver && present.contains($0.observer) }
         let outages = interruptions.filter { $0.outage != nil && !attribution.wasAway(during: $0) }
         let witness = Self.witness(of: outages, preferring: Set(failovers.map(\.to)))
-        self.incident =
-            fault?.incident(timedBy: witness.first?.observer, present: present)
-            ?? vacancies.first?.incident ?? Self.unexplained(interruptions, failovers, isOver: awaited.isEmpty)
+        if let fault {
+            self.incident = fault.incident(timedBy: witness.first?.observer, present: present)
+        } else if let vacancy = vacancies.first {
+            self.incident = vacancy.incident
+        } else {
+            self.incident = Self.unexplained(interruptions, failovers, isOver: awaited.isEmpty)
+        }
         let isVacant = vacancies.contains { !$0.isOver }
-        self.isComplete = awaited.isEmpty && !isVacant && (self.incident.map { $0.back != nil } ?? true)
+        let hasFaultEnded = self.incident == nil || self.incident?.back != nil
+        self.isComplete = awaited.isEmpty && !isVacant && hasFaultEnded
         self.countOutages(outages, failovers)
         guard var incident = self.incident else { return }
 
         incident.failovers = failovers
-        incident.delays = Dictionary(interruptions.map { ($0.observer, $0.longestWait) }, uniquingKeysWith: max).filter
-        { $0.value > 0 }
+        let longestWaits = Dictionary(interruptions.map { ($0.observer, $0.longestWait) }, uniquingKeysWith: max)
+        incident.delays = longestWaits.filter { $0.value > 0 }
         incident.refused = interruptions.map(\.refused).reduce(0, saturating)
         let isOut = outages.contains { !$0.isServed && !$0.isOver && present.contains($0.observer) }
         if !isOut, !witness.isEmpty || incident.blackout != nil {
@@ -62,20 +66,29 @@ package struct Assessment {
         self.incident = incident
     }
 
-    /// Of each space, one node's outages count. A leader that had died or hung served nobody before that was detected.
+    /// Chooses the outages that count towards availability. For each space they are one node's, so no second counts twice.
     private mutating func countOutages(_ outages: [ServiceInterruption], _ failovers: [Failover]) {
-        let leaders = Dictionary(grouping: failovers, by: \.key.group)
-        let stoppage = self.incident.flatMap { $0.blackout == nil && $0.cause.stopsService ? $0 : nil }
+        let failoversByGroup = Dictionary(grouping: failovers, by: \.key.group)
         for (group, own) in Dictionary(grouping: outages, by: \.group).sorted(by: { $0.key < $1.key }) {
-            for (at, outage) in Self.witness(of: own, preferring: Set(leaders[group]?.map(\.to) ?? [])).enumerated() {
-                let isOnset = at == 0 && stoppage.map { outage.time.since($0.detected) < .seconds(1) } == true
-                let unnoticed = isOnset ? outage.time.since(stoppage!.detected.earlier(by: stoppage!.window)) : 0
-                self.outages.append(.init(key: outage.key, unnoticed: min(unnoticed, stoppage?.window ?? 0)))
+            let newLeaders = Set(failoversByGroup[group]?.map(\.to) ?? [])
+            for (at, outage) in Self.witness(of: own, preferring: newLeaders).enumerated() {
+                let unnoticed = at == 0 ? self.unnoticedTime(before: outage) : 0
+                self.outages.append(.init(key: outage.key, unnoticed: unnoticed))
             }
         }
     }
 
-    /// The outages of the node that has seen the most. A new leader knows best when service resumed, unless it came late.
+    /// A leader that had died or hung served nobody before that was detected. That time is added to an outage that began with
+    /// the detection.
+    private func unnoticedTime(before outage: ServiceInterruption) -> Nanoseconds {
+        guard let incident = self.incident, incident.blackout == nil, incident.cause.stopsService else { return 0 }
+        guard outage.time.since(incident.detected) < .seconds(1) else { return 0 }
+        let lastSignOfHealth = incident.detected.earlier(by: incident.window)
+        return min(outage.time.since(lastSignOfHealth), incident.window)
+    }
+
+    /// The outages of the node that has seen the most. A new leader knows best when service resumed, so it is preferred if it
+    /// has seen nearly as much.
     private static func witness(of outages: [ServiceInterruption], preferring leaders: Set<NodeID>)
         -> [ServiceInterruption]
     {
@@ -83,21 +96,25 @@ package struct Assessment {
             (node: $0.key, outages: $0.value, length: Self.length(of: $0.value))
         }
         .sorted { ($0.length, $0.node) > ($1.length, $1.node) }
-        return
-            (views.first { leaders.contains($0.node) && views[0].length - $0.length < TimeSpan.skew } ?? views.first)?
-            .outages ?? []
+        guard let longest = views.first else { return [] }
+        let ofLeader = views.first { leaders.contains($0.node) && longest.length - $0.length < TimeSpan.skew }
+        return (ofLeader ?? longest).outages
     }
 
-    /// For how long any of one node's outages lasted. They are in order.
+    /// For how long at least one of a node's outages lasted. They have to be in the order of their starts.
     private static func length(of outages: [ServiceInterruption]) -> Nanoseconds {
-        var (sum, end): (Nanoseconds, WallTime) = (0, WallTime(nanoseconds: 0))
+        var sum: Nanoseconds = 0
+        var countedUntil = WallTime(nanoseconds: 0)
         for interruption in outages {
-            let next = max(end, interruption.time.later(by: interruption.outage ?? 0))
-            (sum, end) = (sum + next.since(max(end, interruption.time)), next)
+            let start = max(countedUntil, interruption.time)
+            let end = max(countedUntil, interruption.time.later(by: interruption.outage ?? 0))
+            sum += end.since(start)
+            countedUntil = end
         }
         return sum
     }
 
+    /// The line for facts that no condition explains. Nil unless an interruption is notable, or a failover has lost writes.
     private static func unexplained(_ interruptions: [ServiceInterruption], _ failovers: [Failover], isOver: Bool)
         -> Incident?
     {
@@ -128,15 +145,20 @@ extension Ledger {
         var cases: [(interruptions: [ServiceInterruption], failovers: [Failover])] = faults.map { _ in ([], []) }
         var handovers: [GroupID: [(terms: ClosedRange<Term>, cases: [Int])]] = [:]
         var unexplainedUntil: WallTime?
-        for interruption in self.facts.interruptions.all
-        where !interruption.filing.isClosed || interruption.isCounted && interruption.blamed.count > 1 {
+        for interruption in self.facts.interruptions.all {
+            // An outage for lack of several nodes also belongs to the faults of those that are still away after its closure.
+            let isShared = interruption.isCounted && interruption.blamed.count > 1
+            guard !interruption.filing.isClosed || isShared else { continue }
             var found = attribution.faults(behind: interruption)
             if found.isEmpty, !interruption.filing.isClosed {
                 // It is assessed when its observer is back.
                 guard interruption.isOver || present.contains(interruption.observer) else { continue }
-                if unexplainedUntil.map({ $0 < interruption.time }) ?? true { cases.append(([], [])) }
+                // Unexplained interruptions that follow each other closely are one case.
+                let beginsCase = unexplainedUntil.map { $0 < interruption.time } ?? true
+                if beginsCase { cases.append(([], [])) }
+                found = [cases.count - 1]
                 let end = interruption.time.later(by: interruption.length).later(by: ConditionSet.calm)
-                (found, unexplainedUntil) = ([cases.count - 1], max(end, unexplainedUntil ?? end))
+                unexplainedUntil = max(end, unexplainedUntil ?? end)
             }
             for at in found { cases[at].interruptions.append(interruption) }
             if interruption.termBefore > 0, interruption.termBefore < interruption.termAfter,
@@ -147,14 +169,16 @@ extension Ledger {
             }
         }
         for failover in self.facts.failovers.all where !failover.filing.isClosed || failover.loss == .unknown {
+            // A change of strategy begins a new era under the same leader.
             let isConversion = failover.from == failover.to && failover.key.term.numberInEra == 1
-            guard !failover.loss.isNone || !cases.isEmpty && failover.from != Failover.nobody && !isConversion else {
-                continue
-            }
+            let mayBelongToCase = !cases.isEmpty && failover.from != Failover.nobody && !isConversion
+            guard !failover.loss.isNone || mayBelongToCase else { continue }
+            // The cases of the interruptions during which this term began.
             let felt =
                 handovers[failover.key.group]?.filter { $0.terms.contains(failover.key.term) }.flatMap(\.cases) ?? []
             let found = attribution.faults(behind: failover, felt: felt.filter { $0 < faults.count })
             for at in found.isEmpty ? Array(felt.prefix(1)) : found { cases[at].failovers.append(failover) }
+            // A loss gets a line even if nothing explains it, and nobody felt it.
             if found.isEmpty, felt.isEmpty, !failover.loss.isNone, !failover.filing.isClosed {
                 cases.append(([], [failover]))
             }
@@ -181,9 +205,11 @@ extension Ledger {
         return ledger
     }
 
-    /// As it will be once a node's own observations have arrived.
+    /// The ledger as it will be once a node's own conditions and interruptions have arrived. Its failovers are left out,
+    /// because the catalog has yet to fill in their losses.
     package func adding(_ own: FactSet, now: WallTime) -> Ledger {
-        var (ledger, facts) = (self, own)
+        var ledger = self
+        var facts = own
         facts.failovers = FactList()
         ledger.take(Report(facts: facts), at: now) { _ in "" }
         return ledger

@@ -19,7 +19,7 @@ package struct ServiceTotals: Equatable, Sendable {
 /// Each space's interruptions, folded into one total for each hour of the last day and for each day of the last 30.
 package struct AvailabilityTable: Equatable, Sendable {
     struct Period: Equatable, Sendable {
-        /// Its first, counted from 1970.
+        /// The period's first hour, counted from 1970.
         var hour: UInt64 = 0
         var totals = ServiceTotals()
     }
@@ -45,7 +45,8 @@ package struct AvailabilityTable: Equatable, Sendable {
         let first = Self.period(of: now.earlier(by: length).nanoseconds / Self.hour, now: now)
         var sum = ServiceTotals(unmeasured: excess(length, over: now.since(self.rows[at].since)))
         for period in self.rows[at].periods where period.hour >= first { sum.add(period.totals) }
-        (sum.withoutService, sum.unmeasured) = (min(sum.withoutService, length), min(sum.unmeasured, length))
+        sum.withoutService = min(sum.withoutService, length)
+        sum.unmeasured = min(sum.unmeasured, length)
         return sum
     }
 
@@ -55,17 +56,24 @@ package struct AvailabilityTable: Equatable, Sendable {
         }
     }
 
+    /// Adds a closure's interruptions to the totals. To be called before they are marked as closed, since it skips those that
+    /// are.
     mutating func add(_ closure: Ledger.Closure, of facts: FactSet, now: WallTime) {
         let outages = Dictionary(closure.outages.map { ($0.key, $0.unnoticed) }, uniquingKeysWith: max)
-        // Two incidents can share an outage, and each may have another witness.
+        // Two incidents can share an outage, each with another witness. So the time that is counted already is left out.
         var counted: [GroupID: [TimeSpan]] = [:]
         for fact in outages.isEmpty ? [] : facts.interruptions.all where fact.isCounted {
             counted[fact.group, default: []].append(fact.outageSpan())
         }
         for fact in closure.interruptions.compactMap({ facts.interruptions[$0] }) where !fact.filing.isClosed {
-            let parts = outages[fact.key].map(fact.outageSpan)?.subtracting(counted[fact.group] ?? [])
-            self.add(fact, parts ?? [], as: { ServiceTotals(withoutService: $0) }, now: now)
+            // The refusals and waits of every interruption count, but only the outages that the closure names.
+            var parts: [TimeSpan] = []
+            if let unnoticed = outages[fact.key] {
+                parts = fact.outageSpan(unnoticed: unnoticed).subtracting(counted[fact.group] ?? [])
+            }
+            self.add(fact, parts, as: { ServiceTotals(withoutService: $0) }, now: now)
         }
+        // In a blackout no space was served, whether or not a node ran to measure that.
         guard let incident = closure.incident, let blackout = incident.blackout else { return }
         let span = TimeSpan(incident.detected.earlier(by: incident.window), incident.detected.later(by: blackout))
         for at in self.rows.indices where self.rows[at].since <= incident.detected {
@@ -73,7 +81,8 @@ package struct AvailabilityTable: Equatable, Sendable {
         }
     }
 
-    /// They had to make room before their incidents closed, so nobody can tell whether other nodes served meanwhile.
+    /// Adds interruptions that are dropped before their incidents have closed. Their outages count as unmeasured, because
+    /// nobody can tell any more whether other nodes served meanwhile.
     mutating func add(unassessed facts: [ServiceInterruption], now: WallTime) {
         var counted: [GroupID: [TimeSpan]] = [:]
         for fact in facts {
@@ -113,6 +122,7 @@ package struct AvailabilityTable: Equatable, Sendable {
         self.rows[at].periods = sums.map { Period(hour: $0.key, totals: $0.value) }.sorted { $0.hour < $1.hour }
     }
 
+    /// The period that an hour belongs to: that hour itself during the last day, and otherwise its day.
     private static func period(of hour: UInt64, now: WallTime) -> UInt64 {
         let present = now.nanoseconds / Self.hour
         return excess(present, over: hour) > 24 ? hour - hour % 24 : min(hour, present)

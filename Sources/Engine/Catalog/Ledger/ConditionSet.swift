@@ -13,11 +13,15 @@ package struct Symptom: Sendable {
     package init(
         _ cause: Incident.Cause, of subject: NodeID, run: Run, window: Nanoseconds = 0, confirmation: Nanoseconds = 0
     ) {
-        (self.cause, self.subject, self.run) = (cause, subject, run)
-        (self.window, self.confirmation) = (window, confirmation)
+        self.cause = cause
+        self.subject = subject
+        self.run = run
+        self.window = window
+        self.confirmation = confirmation
     }
 
-    /// A fault of data outlasts a restart. A peer that has not come yet is still away for whatever took it.
+    /// Whether the symptom shows that the condition still lasts. A fault of data outlasts a restart. A peer that has not
+    /// connected yet is still away for whatever reason it went.
     fileprivate func sustains(_ condition: NodeCondition) -> Bool {
         guard self.subject == condition.subject else { return false }
         if self.cause == .absent { return condition.cause.kind == .node }
@@ -32,8 +36,9 @@ package struct ConditionSet: Sendable {
         /// Nil if an earlier run detected it.
         let detected: Instant?
         var isConfirmed = true
-        /// Since when the symptom has been gone, and the subject in full service.
+        /// When the symptom was first found gone, and the condition's age at that time.
         var gone: (since: Instant, age: Nanoseconds)?
+        /// The condition's age when its subject was in full service. It enters the fact only after `calm`.
         var back: Nanoseconds?
 
         func age(_ now: Reading) -> Nanoseconds {
@@ -50,7 +55,8 @@ package struct ConditionSet: Sendable {
     private var followed: [Followed] = []
 
     package init(me: NodeID, run: Run) {
-        (self.me, self.run) = (me, run)
+        self.me = me
+        self.run = run
         // Earlier releases read the run from the number.
         self.lastNumber = run << 20
     }
@@ -75,7 +81,8 @@ package struct ConditionSet: Sendable {
     package mutating func notice(_ symptom: Symptom, since: Instant? = nil, now: Reading) -> Bool {
         if let at = self.followed.lastIndex(where: { $0.fact.ceased == nil && symptom.sustains($0.fact) }) {
             if self.followed[at].gone != nil, self.followed[at].detected != nil { self.followed[at].fact.count += 1 }
-            (self.followed[at].gone, self.followed[at].back) = (nil, nil)
+            self.followed[at].gone = nil
+            self.followed[at].back = nil
             if self.followed[at].age(now) >= symptom.confirmation { self.followed[at].isConfirmed = true }
             return false
         }
@@ -103,7 +110,7 @@ package struct ConditionSet: Sendable {
         self.followed[at].fact.actions.append(action)
     }
 
-    /// Takes the difference to what was wrong before. Returns all conditions as they stand, and forgets those that are over.
+    /// Ends the conditions whose symptoms have gone. Returns all conditions as they stand, and forgets those that are over.
     ///
     /// - Parameters:
     ///   - wrong: all symptoms, which `notice` has been given.
@@ -118,6 +125,7 @@ package struct ConditionSet: Sendable {
             var next = before
             let age = next.age(now)
             if next.fact.ceased != nil || !wrong.contains(where: { $0.sustains(before.fact) }) {
+                // A symptom that went before it was confirmed has never been a condition.
                 guard next.isConfirmed else { return nil }
                 let gone = next.gone ?? (now.instant, age)
                 next.gone = gone
@@ -125,7 +133,8 @@ package struct ConditionSet: Sendable {
                 let mayRecur =
                     next.fact.isResumed && next.fact.subject == me && next.fact.cause.kind == .data && !knowsOwnState
                 if now.instant - gone.since >= Self.calm, !mayRecur {
-                    (next.fact.ceased, next.fact.back) = (next.fact.ceased ?? gone.age, next.back)
+                    next.fact.ceased = next.fact.ceased ?? gone.age
+                    next.fact.back = next.back
                 }
             }
             next.fact.rates.sample(at: age, isWatched: next.detected != nil, isOver: next.fact.isOver, rate)

@@ -6,7 +6,7 @@ struct DiagnosedFault {
     private(set) var cause: Incident.Cause
     private(set) var nodes: [NodeID]
     private var links: [[NodeID]] = []
-    /// Those that may time it. Not empty.
+    /// The clues from which the fault's start and length are taken. Never empty.
     private(set) var timed: [Clue]
     /// No majority ran, and no node saw that.
     private(set) var isBlackout = false
@@ -17,33 +17,55 @@ struct DiagnosedFault {
     init(_ clues: [Clue], among restarts: [NodeCondition] = []) {
         func all(_ cause: Incident.Cause) -> [Clue] { clues.filter { $0.cause == cause } }
         let sightings = clues.filter(\.isSighting).sorted { $0.condition.time < $1.condition.time }
-        let unwitnessed = clues.filter { $0.isUnwitnessed && $0.cause != .absent }
+        // Unless a case below applies, the fault is what the first of these shows: a node's own word that it was stopped,
+        // what its peers saw, its own word that it was frozen, or any other clue.
+        let timed = [all(.stopped), sightings, all(.stalled), clues].first { !$0.isEmpty }!
         self.clues = clues
-        self.timed = [all(.stopped), sightings, all(.stalled), clues].first { !$0.isEmpty }!
-        (self.cause, self.nodes) = (self.timed[0].cause, [self.timed[0].subject])
+        self.timed = timed
+        self.cause = timed[0].cause
+        self.nodes = [timed[0].subject]
         if clues.contains(where: \.isOfNetwork) {
             self.locate(clues.filter(\.isOfNetwork))
         } else if let disk = all(.diskLost).first {
-            (self.cause, self.nodes) = (.diskLost, [disk.subject])
+            self.cause = .diskLost
+            self.nodes = [disk.subject]
         } else if let disk = clues.filter(\.cause.isOfDisk).max(by: { $0.span.length < $1.span.length }) {
-            (self.cause, self.nodes, self.timed) = (disk.cause, [disk.subject], all(disk.cause))
-        } else if let shortest = [unwitnessed.filter { $0.cause == .allDown }, sightings.isEmpty ? unwitnessed : []]
-            .lazy.compactMap({ $0.min { $0.span.length < $1.span.length } }).first
-        {
-            (self.nodes, self.timed) = (Set(clues.map(\.subject)).sorted(), [shortest])
-            self.cause = all(.stopped).count == self.nodes.count ? .stopped : shortest.cause
-            self.isBlackout =
-                shortest.cause == .allDown || shortest.condition.rates.atClose?.all ?? .max < 2 * self.nodes.count
-            let inside = TimeSpan(
-                WallTime(nanoseconds: shortest.span.start).later(by: .seconds(1)), shortest.condition.time)
-            self.firstBack = restarts.filter {
-                $0.time.nanoseconds > inside.start && $0.span.end < inside.end
-            }.min { $0.span.end < $1.span.end }
+            self.cause = disk.cause
+            self.nodes = [disk.subject]
+            self.timed = all(disk.cause)
+        } else if let absence = Self.shortestUnwitnessed(of: clues, hasSightings: !sightings.isEmpty) {
+            self.blameAllNodes(timedBy: absence, among: restarts)
         } else if self.cause == .allDown {
+            // Another node has witnessed the absence, so not all were down.
             self.cause = .restarted
         }
         if self.cause == .absent { self.cause = .silent }
         if self.cause.kind == .node, !all(.crashed).isEmpty { self.cause = .crashed }
+    }
+
+    /// Of the absences that no peer saw begin, the shortest, which is closest to the time in which all those nodes were away.
+    /// A restart that nobody saw always counts. A stall counts only if no peer saw any node go.
+    private static func shortestUnwitnessed(of clues: [Clue], hasSightings: Bool) -> Clue? {
+        func shortest(_ clues: [Clue]) -> Clue? { clues.min { $0.span.length < $1.span.length } }
+        let unwitnessed = clues.filter { $0.isUnwitnessed && $0.cause != .absent }
+        if let restart = shortest(unwitnessed.filter { $0.cause == .allDown }) { return restart }
+        return hasSightings ? nil : shortest(unwitnessed)
+    }
+
+    /// For a fault that no peer saw begin: each node that the clues name was at fault.
+    private mutating func blameAllNodes(timedBy absence: Clue, among restarts: [NodeCondition]) {
+        self.nodes = Set(self.clues.map(\.subject)).sorted()
+        self.timed = [absence]
+        let stops = self.clues.count { $0.cause == .stopped }
+        self.cause = stops == self.nodes.count ? .stopped : absence.cause
+        let clusterSize = absence.condition.rates.atClose.map { Int($0.all) } ?? .max
+        let hasTakenMajority = clusterSize < 2 * self.nodes.count
+        self.isBlackout = absence.cause == .allDown || hasTakenMajority
+        // A node that had died earlier may have started, and served, while the last ones to die were still away.
+        let start = WallTime(nanoseconds: absence.span.start).later(by: .seconds(1))
+        let inside = TimeSpan(start, absence.condition.time)
+        let backMeanwhile = restarts.filter { $0.time.nanoseconds > inside.start && $0.span.end < inside.end }
+        self.firstBack = backMeanwhile.min { $0.span.end < $1.span.end }
     }
 
     /// Blames the nodes that have the most broken links.
@@ -60,18 +82,25 @@ struct DiagnosedFault {
         self.nodes = counts.filter { $0.value == counts.values.max() }.keys.sorted()
         let isCut =
             longest.cause != .slowLink && clues.contains { $0.isSighting && $0.span.length >= longest.span.length / 2 }
-        self.cause =
-            !isCut ? longest.cause : self.links.count == 1 ? .linkDown : self.nodes.count == 1 ? .isolated : .partition
+        if !isCut {
+            self.cause = longest.cause
+        } else if self.links.count == 1 {
+            self.cause = .linkDown
+        } else if self.nodes.count == 1 {
+            self.cause = .isolated
+        } else {
+            self.cause = .partition
+        }
         // What the isolated node saw says nothing about the service of the others.
         let accusing = lasting.filter { [nodes] in nodes.contains($0.subject) }
         self.timed = accusing.isEmpty ? lasting : accusing
     }
 
-    /// Its line, without what clients felt.
+    /// The fault's line, without what clients felt.
     ///
     /// - Parameters:
-    ///   - observer: whose clock is to time it, if that node has seen it.
-    ///   - present: nodes whose conditions must end. For another node's, anybody's word counts.
+    ///   - observer: the node by whose clock the fault is timed, if that node has seen it.
+    ///   - present: the nodes that can still report.
     func incident(timedBy observer: NodeID?, present: Set<NodeID>) -> Incident {
         let clock = (self.timed.first { $0.observer == observer } ?? self.timed[0]).condition
         let conditions = (self.cause.kind == .network ? self.timed : self.clues).map(\.condition)
@@ -80,7 +109,11 @@ struct DiagnosedFault {
             run: clock.run,
             nodes: self.nodes, links: self.links, count: clock.count, observer: clock.observer, detected: clock.time,
             window: clock.window, rates: clock.rates)
-        if !self.nodes.contains(clock.subject) { (incident.node, incident.run) = (self.nodes[0], clock.observerRun) }
+        if !self.nodes.contains(clock.subject) {
+            // The clue is the faulty node's own view of a healthy peer.
+            incident.node = self.nodes[0]
+            incident.run = clock.observerRun
+        }
         // P_r counts from each condition's own detection, and a node detects its absence only when it is back.
         for condition in conditions.sorted(by: { $0.key < $1.key }) {
             incident.rates.fill(from: condition.rates)
@@ -88,36 +121,58 @@ struct DiagnosedFault {
         }
         incident.actions = Array(conditions.flatMap(\.actions).prefix(2 * NodeCondition.maxActions))
         if self.isBlackout, let firstBack {
-            (incident.detected, incident.blackout) = (firstBack.time, firstBack.ceased)
+            incident.detected = firstBack.time
+            incident.blackout = firstBack.ceased
             incident.window = excess(firstBack.time.nanoseconds, over: clock.span.start)
         } else if self.isBlackout {
             incident.blackout = clock.ceased
         }
 
-        func end(_ condition: NodeCondition) -> WallTime { condition.time.later(by: condition.back ?? 0) }
+        guard self.isOver(conditions, present: present) else {
+            incident.rates.atClose = nil
+            return incident
+        }
         let ended = conditions.filter(\.isOver)
-        // The cause of a cut follows from the lengths of its symptoms.
-        let isCut = self.clues.contains {
+        let lastSampled = ended.filter { $0.rates.atClose != nil }.max { $0.end < $1.end }
+        incident.rates.atClose = lastSampled?.rates.atClose
+        incident.back = self.timeUntilBack(ended)
+        return incident
+    }
+
+    /// Whether each condition has ended. If its observer is away, another node's word about the same subject counts.
+    private func isOver(_ conditions: [NodeCondition], present: Set<NodeID>) -> Bool {
+        // The cause of a cut follows from the lengths of its symptoms, so it is not known while one of them lasts.
+        let isStillCut = self.clues.contains {
             $0.isOfNetwork && $0.cause != .slowLink && !$0.span.hasEnded && present.contains($0.observer)
                 && present.contains($0.subject)
         }
-        let isOver =
-            !isCut
-            && conditions.allSatisfy { open in
-                open.isOver
-                    || !present.contains(open.observer)
-                        && ended.contains {
-                            $0.subject == open.subject && end($0) >= open.time
-                                && (open.cause.kind != .data || $0.cause == open.cause)
-                        }
+        guard !isStillCut else { return false }
+        let ended = conditions.filter(\.isOver)
+        return conditions.allSatisfy { condition in
+            if condition.isOver { return true }
+            guard !present.contains(condition.observer) else { return false }
+            return ended.contains { other in
+                // That a node is back does not show that its data is repaired.
+                let isComparable = condition.cause.kind != .data || other.cause == condition.cause
+                return isComparable && other.subject == condition.subject && other.end >= condition.time
             }
-        incident.rates.atClose =
-            isOver ? ended.filter { $0.rates.atClose != nil }.max { end($0) < end($1) }?.rates.atClose : nil
-        guard isOver else { return incident }
-        let watched = ended.filter { !$0.isResumed && ($0.cause != .allDown || self.isBlackout) && $0.cause != .absent }
-        incident.back = Dictionary(grouping: watched.isEmpty ? ended : watched, by: \.observer).values.map { own in
-            own.map(end).max()!.since(self.firstBack?.time ?? own.map(\.time).min()!)
-        }.max()
-        return incident
+        }
     }
+
+    /// The longest time that any one observer has measured, so that no two nodes' clocks are compared. Observers that have
+    /// watched all of it are preferred.
+    private func timeUntilBack(_ ended: [NodeCondition]) -> Nanoseconds? {
+        let watched = ended.filter { !$0.isResumed && ($0.cause != .allDown || self.isBlackout) && $0.cause != .absent }
+        let byObserver = Dictionary(grouping: watched.isEmpty ? ended : watched, by: \.observer)
+        let lengths = byObserver.values.map { own -> Nanoseconds in
+            let start = self.firstBack?.time ?? own.map(\.time).min()!
+            return own.map(\.end).max()!.since(start)
+        }
+        return lengths.max()
+    }
+}
+
+extension NodeCondition {
+    /// When its subject was in full service again. Only for a condition that is over.
+    fileprivate var end: WallTime { self.time.later(by: self.back ?? 0) }
 }

@@ -11,7 +11,8 @@ struct Clue {
     fileprivate var isAdmitted = false
 
     fileprivate init(_ condition: NodeCondition) {
-        (self.condition, self.span) = (condition, condition.span)
+        self.condition = condition
+        self.span = condition.span
         self.isOfNetwork = condition.cause.kind == .network
         self.isUnwitnessed = [.allDown, .stalled, .absent].contains(condition.cause)
     }
@@ -40,35 +41,61 @@ struct Diagnosis {
 
     init(_ conditions: [NodeCondition]) {
         let clues = conditions.map(Clue.init).sorted { $0.span.start < $1.span.start }
-        (self.clues, self.parents) = (clues, Array(clues.indices))
-        let pairs: [(Int, Int)] = clues.indices.flatMap { a in
+        self.clues = clues
+        self.parents = Array(clues.indices)
+        let pairs = Self.nearbyPairs(of: clues)
+        self.joinThoseFiledTogether()
+        self.markCuts(among: pairs)
+        self.weighAbsences(among: pairs)
+        // This comes last, because what a clue explains depends on what the steps above have found out about it.
+        for (a, b) in pairs where self.clues[a].explains(self.clues[b]) { self.join(a, b) }
+    }
+
+    /// The positions of clues that are close enough in time to be of one fault. Each pair is listed in both orders.
+    private static func nearbyPairs(of clues: [Clue]) -> [(Int, Int)] {
+        clues.indices.flatMap { a -> [(Int, Int)] in
             let near = (a + 1..<clues.count).prefix(Self.reach).prefix {
                 clues[a].span.gap(to: clues[$0].span) <= TimeSpan.spread
             }
             return near.flatMap { [(a, $0), ($0, a)] }
         }
-        var firsts: [UInt64: Int] = [:]
-        for at in clues.indices {
-            if let first = firsts.updateValue(at, forKey: clues[at].condition.filing.incident) { self.join(first, at) }
+    }
+
+    /// The ledger has filed plainly equal symptoms under one id already (`NodeCondition.isSameSymptom`).
+    private mutating func joinThoseFiledTogether() {
+        var latest: [UInt64: Int] = [:]
+        for at in self.clues.indices {
+            let incident = self.clues[at].condition.filing.incident
+            if let earlier = latest.updateValue(at, forKey: incident) { self.join(earlier, at) }
         }
-        let mirrored = Set(
-            pairs.filter { clues[$0].accuses(clues[$1]) && clues[$1].accuses(clues[$0]) }.map { self.root(of: $0.0) })
-        // Whoever was cut off while a node died finds it dead afterwards, and seems to have missed it all along.
-        let deaths = Set(
-            pairs.filter { clues[$0].cause.endsRun && clues[$1].outlives(clues[$0]) }.map { self.root(of: $0.0) })
+    }
+
+    /// Two processes that missed each other at the same time were both running, so the network had failed.
+    private mutating func markCuts(among pairs: [(Int, Int)]) {
+        var mirrored: Set<Int> = []
+        var deaths: Set<Int> = []
+        for (a, b) in pairs {
+            if self.clues[a].accuses(self.clues[b]), self.clues[b].accuses(self.clues[a]) {
+                mirrored.insert(self.root(of: a))
+            }
+            // Whoever was cut off while a node died finds it dead afterwards, and seems to have missed it all along.
+            if self.clues[a].cause.endsRun, self.clues[b].outlives(self.clues[a]) { deaths.insert(self.root(of: a)) }
+        }
         let cuts = mirrored.subtracting(deaths)
-        for at in clues.indices where clues[at].isSighting && cuts.contains(self.root(of: at)) {
+        for at in self.clues.indices where self.clues[at].isSighting && cuts.contains(self.root(of: at)) {
             self.clues[at].isOfNetwork = true
         }
+    }
+
+    /// Matches what nodes say about their own absences with what their peers saw.
+    private mutating func weighAbsences(among pairs: [(Int, Int)]) {
         for (a, b) in pairs {
-            if clues[a].witnesses(clues[b]) { (self.clues[a].isAdmitted, self.clues[b].isUnwitnessed) = (true, false) }
-            if clues[a].cause == .noAnswer, clues[b].cause == .stalled, clues[a].subject == clues[b].subject,
-                clues[a].span.overlap(with: clues[b].span) > clues[a].span.length / 2
-            {
-                self.clues[a].isOfNetwork = false
+            if self.clues[a].witnesses(self.clues[b]) {
+                self.clues[a].isAdmitted = true
+                self.clues[b].isUnwitnessed = false
             }
+            if self.clues[a].isUnanswered(becauseOf: self.clues[b]) { self.clues[a].isOfNetwork = false }
         }
-        for (a, b) in pairs where self.clues[a].explains(self.clues[b]) { self.join(a, b) }
     }
 
     /// Oldest first, as are the clues of each.
@@ -79,8 +106,9 @@ struct Diagnosis {
     }
 
     private mutating func join(_ a: Int, _ b: Int) {
-        let roots = (self.root(of: a), self.root(of: b))
-        self.parents[max(roots.0, roots.1)] = min(roots.0, roots.1)
+        let rootOfA = self.root(of: a)
+        let rootOfB = self.root(of: b)
+        self.parents[max(rootOfA, rootOfB)] = min(rootOfA, rootOfB)
     }
 
     private func root(of clue: Int) -> Int {
@@ -91,7 +119,8 @@ struct Diagnosis {
 }
 
 extension Clue {
-    /// It missed the process that has observed the other. A firewall that rejects looks like a kill.
+    /// Whether its observer missed the very process that has observed the other clue, at the same time. A kill counts too,
+    /// because a firewall that rejects connections looks like one.
     fileprivate func accuses(_ other: Clue) -> Bool {
         self.subject == other.observer && self.condition.run == other.condition.observerRun
             && [.silent, .killed, .noAnswer].contains(self.cause) && self.span.coincides(with: other.span)
@@ -103,6 +132,12 @@ extension Clue {
             && [.allDown, .diskLost, .stopped].contains(self.cause)
     }
 
+    /// Whether a node gave no answers because it was frozen for most of that time, so that the link is not to blame.
+    fileprivate func isUnanswered(becauseOf other: Clue) -> Bool {
+        self.cause == .noAnswer && other.cause == .stalled && self.subject == other.subject
+            && self.span.overlap(with: other.span) > self.span.length / 2
+    }
+
     /// Whether it saw the beginning of an absence that the other knows of only in hindsight.
     fileprivate func witnesses(_ other: Clue) -> Bool {
         guard self.subject == other.subject, self.observer != self.subject else { return false }
@@ -111,7 +146,7 @@ extension Clue {
         case .allDown where self.cause == .absent: return wasAwayThen && self.span.start < other.span.start
         case .allDown where self.condition.run == other.condition.run:
             return self.isSighting && (wasAwayThen || self.cause.endsRun)
-        // It has started in vain, unseen.
+        // The node has started again in between, in a run that the observer never saw.
         case .allDown:
             return self.isSighting && self.condition.run < other.condition.run && wasAwayThen
                 && self.span.coincides(with: other.span)
@@ -127,7 +162,8 @@ extension Clue {
         if self.isOfNetwork { return self.explainsByNetwork(other) }
         guard !other.isOfNetwork else { return false }
         guard self.subject == other.subject else { return self.isUnwitnessed && self.befell(other) }
-        let (isSameRun, touches) = (self.condition.run == other.condition.run, self.span.touches(other.span))
+        let isSameRun = self.condition.run == other.condition.run
+        let touches = self.span.touches(other.span)
         if self.witnesses(other) { return true }
         // All that is read from a dead disk looks corrupt.
         if self.cause == .diskError, other.cause == .rot {
@@ -136,11 +172,13 @@ extension Clue {
         switch self.cause {
         case .diskLost: return touches && (other.cause.kind == .node || other.cause == .rot || other.cause == .diskLost)
         case .diskFull, .diskReadOnly, .diskError, .diskStuck, .diskSlow:
-            let isNextRun = other.cause == self.cause && other.condition.run == self.condition.run &+ 1
-            let isEffect = other.cause.isOfDisk || other.cause == .postgresFailed
-            return isNextRun || isEffect && touches && self.span.starts(with: other.span)
-                || touches
-                    && (other.cause == self.cause || self.cause == .diskStuck && isSameRun && other.cause == .silent)
+            let recursInNextRun = other.cause == self.cause && other.condition.run == self.condition.run &+ 1
+            if recursInNextRun { return true }
+            guard touches else { return false }
+            let mayBeEffect = other.cause.isOfDisk || other.cause == .postgresFailed
+            if mayBeEffect, self.span.starts(with: other.span) { return true }
+            let isSilencedByDisk = self.cause == .diskStuck && isSameRun && other.cause == .silent
+            return other.cause == self.cause || isSilencedByDisk
         case .absent:
             return (other.cause == .absent || other.cause == .allDown) && self.span.overlap(with: other.span) > 0
         // A power cut or a core dump keeps a node silent before its end is seen.
@@ -162,18 +200,20 @@ extension Clue {
 
     private func explainsByNetwork(_ other: Clue) -> Bool {
         guard other.isOfNetwork else {
-            // A jump in delay leaves one gap between heartbeats. And one observer may hear silence where another gets no answers.
+            // A silence is not the network's if its node has admitted that it was away.
+            guard other.cause == .silent, !other.isAdmitted else { return false }
+            // A jump in delay leaves one gap between heartbeats.
             let isBrief =
                 other.span.length < .seconds(1) && self.span.starts(with: other.span)
                 && (self.cause == .slowLink || self.span.touches(other.span))
-            return other.cause == .silent && !other.isAdmitted
-                && (isBrief && self.link == other.link
-                    || self.subject == other.subject && self.span.coincides(with: other.span))
+            if isBrief, self.link == other.link { return true }
+            // One observer may hear silence where another gets no answers.
+            return self.subject == other.subject && self.span.coincides(with: other.span)
         }
         guard self.link.contains(where: other.link.contains) else { return false }
         let isWithin = self.span.hasEnded && self.span.overlap(with: other.span) > other.span.length / 2
         // A long delay first looks like a cut, until the timeouts have adapted.
         let isOnset = self.cause == .slowLink && self.span.starts(with: other.span)
-        return isOnset || isWithin && self.cause != .slowLink || self.span.coincides(with: other.span)
+        return isOnset || (isWithin && self.cause != .slowLink) || self.span.coincides(with: other.span)
     }
 }

@@ -14,9 +14,9 @@ package protocol Fact: Equatable, Sendable {
 
 /// What the ledger notes beside a fact.
 package struct Filing: Equatable, Sendable {
-    /// The ledger's, when the fact last changed.
+    /// The ledger's revision when the fact last changed.
     var revision: UInt64 = 0
-    /// 0 if it has none.
+    /// The id of its incident, or 0 if it has none.
     package var incident: UInt64 = 0
     package var isClosed = false
 }
@@ -35,7 +35,8 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
     }
 
     func position(of key: Element.Key) -> Int {
-        var (low, high) = (0, self.all.count)
+        var low = 0
+        var high = self.all.count
         while low < high {
             let middle = (low + high) / 2
             if self.all[middle].key < key { low = middle + 1 } else { high = middle }
@@ -45,13 +46,16 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
 
     /// Whether `take` would change nothing.
     package func has(_ fact: Element) -> Bool {
-        guard let known = self[fact.key] else { return self.horizon.map { fact.time <= $0 } ?? false }
+        guard let known = self[fact.key] else {
+            guard let horizon = self.horizon else { return false }
+            return fact.time <= horizon
+        }
         var merged = known
         merged.merge(fact)
         return merged == known
     }
 
-    /// Returns where it stands, if it was news.
+    /// Adds or merges a fact. Returns its position, or nil if it was no news.
     @discardableResult
     package mutating func take(_ fact: Element) -> Int? {
         guard !self.has(fact) else { return nil }
@@ -62,7 +66,8 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
 
     package mutating func removeAll(where isGone: (Element) -> Bool) { self.all.removeAll(where: isGone) }
 
-    /// Beyond the limit it removes and returns an eighth: the oldest, and those that are needed only as a last resort.
+    /// If there are more than `limit` facts, removes the oldest until seven eighths of the limit are left, and returns them.
+    /// Those that are needed go only as a last resort.
     @discardableResult
     mutating func trim(to limit: Int, isNeeded: (Element) -> Bool) -> [Element] {
         self.trim(to: limit, worth: { isNeeded($0) ? 1 : 0 })
@@ -70,8 +75,8 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
 
     mutating func trim(to limit: Int, worth: (Element) -> Int) -> [Element] {
         guard self.all.count > limit else { return [] }
-        let gone = self.all.sorted { (worth($0), $0.time, $0.key) < (worth($1), $1.time, $1.key) }.dropLast(
-            limit - limit / 8)
+        let leastWorthFirst = self.all.sorted { (worth($0), $0.time, $0.key) < (worth($1), $1.time, $1.key) }
+        let gone = leastWorthFirst.dropLast(limit - limit / 8)
         let keys = Set(gone.map(\.key))
         self.all.removeAll { keys.contains($0.key) }
         for fact in gone { self.horizon = max(self.horizon ?? fact.time, fact.time) }

@@ -5,7 +5,10 @@ package struct Reading: Sendable {
     package var instant: Instant
     package var wall: WallTime
 
-    package init(_ instant: Instant, wall: WallTime) { (self.instant, self.wall) = (instant, wall) }
+    package init(_ instant: Instant, wall: WallTime) {
+        self.instant = instant
+        self.wall = wall
+    }
 
     func wall(at earlier: Instant) -> WallTime { self.wall.earlier(by: self.instant - earlier) }
 }
@@ -49,15 +52,18 @@ package struct NodeCondition: Fact {
     package var isOver: Bool { self.back != nil }
     var observer: NodeID { self.key.observer }
 
-    /// While the symptom lasted. Damage is dated by its discovery, because its window can reach back for days.
+    /// The time in which the symptom lasted. Damage is dated by its discovery, because its window can reach back for days.
     var span: TimeSpan {
-        let start = self.cause == .rot || self.cause == .diverged ? self.time : self.time.earlier(by: self.window)
+        let isDamage = self.cause == .rot || self.cause == .diverged
+        let start = isDamage ? self.time : self.time.earlier(by: self.window)
         return TimeSpan(start, self.time.later(by: self.ceased ?? .max))
     }
 
     package mutating func merge(_ other: NodeCondition) {
+        // The first end that is reported is final, so a late report cannot open the condition again.
         guard !self.isOver else { return }
-        (self.ceased, self.back) = (self.ceased ?? other.ceased, other.back)
+        self.ceased = self.ceased ?? other.ceased
+        self.back = other.back
         self.count = max(self.count, other.count)
         self.isResumed = self.isResumed || other.isResumed
         self.rates.fill(from: other.rates)
@@ -68,21 +74,23 @@ package struct NodeCondition: Fact {
     /// Whether two observers have plainly seen the same thing, which then gets one number.
     func isSameSymptom(as other: NodeCondition) -> Bool {
         guard self.subject == other.subject else { return false }
+        let areBothLostDisks = self.cause == .diskLost && other.cause == .diskLost
         guard self.run == other.run else {
             // A leader that has restarted may not know the lost disk's last run.
-            return self.cause == .diskLost && other.cause == .diskLost && other.run == 0 && self.filing.revision > 0
-                && !self.filing.isClosed
+            let isOpenInLedger = self.filing.revision > 0 && !self.filing.isClosed
+            return areBothLostDisks && other.run == 0 && isOpenInLedger
         }
         // Each new leader finds a lost disk again, until its node is back.
-        if self.cause == .diskLost, other.cause == .diskLost,
-            !self.filing.isClosed || other.time <= self.time.later(by: self.back ?? .max)
-        {
+        if areBothLostDisks, !self.filing.isClosed || other.time <= self.time.later(by: self.back ?? .max) {
             return true
         }
         guard self.span.touches(other.span) else { return false }
-        return self.cause.endsRun && other.cause.endsRun
-            || self.cause == other.cause && self.observer != other.observer
-                && self.span.starts(with: other.span, within: self.cause == .silent ? TimeSpan.skew : TimeSpan.spread)
+        // A run ends only once.
+        if self.cause.endsRun, other.cause.endsRun { return true }
+        // Two conditions of one observer are two occurrences.
+        guard self.cause == other.cause, self.observer != other.observer else { return false }
+        let tolerance = self.cause == .silent ? TimeSpan.skew : TimeSpan.spread
+        return self.span.starts(with: other.span, within: tolerance)
     }
 }
 
@@ -120,13 +128,19 @@ package struct ServiceInterruption: Fact {
         TimeSpan(self.time.earlier(by: unnoticed), self.time.later(by: self.outage ?? 0))
     }
 
+    /// Whether it is an incident even if no condition explains it.
     package var isNotable: Bool {
         let isAsPlanned = self.isPlanned && excess(self.length, over: self.outage ?? 0) < 2 * Self.threshold
         return !isAsPlanned && (self.refused > 0 || max(self.longestWait, self.outage ?? 0) >= Self.threshold)
     }
 
-    /// Which are kept longest when there are too many.
-    var worth: Int { self.filing.isClosed ? 0 : !self.isOver ? 4 : !self.isNotable ? 1 : self.outage == nil ? 2 : 3 }
+    /// When there are too many interruptions, those of the least worth are dropped first.
+    var worth: Int {
+        if self.filing.isClosed { return 0 }
+        if !self.isOver { return 4 }
+        if !self.isNotable { return 1 }
+        return self.outage == nil ? 2 : 3
+    }
 
     package mutating func merge(_ other: ServiceInterruption) {
         guard !self.isOver else { return }
@@ -147,7 +161,10 @@ package struct Failover: Fact {
         package var group: GroupID
         package var term: Term
 
-        package init(group: GroupID, term: Term) { (self.group, self.term) = (group, term) }
+        package init(group: GroupID, term: Term) {
+            self.group = group
+            self.term = term
+        }
 
         package static func < (a: Key, b: Key) -> Bool { (a.group, a.term) < (b.group, b.term) }
     }
@@ -178,9 +195,14 @@ package struct Failover: Fact {
         if self.from == Self.nobody { self.from = other.from }
         if self.to == Self.nobody { self.to = other.to }
         self.isAwaited = self.isAwaited && other.isAwaited
-        guard other.isSupervised, other.walBytes ?? 0 >= self.walBytes ?? 0 else { return }
+        guard other.isSupervised else { return }
+        // A report that has found less lost WAL than is known must not narrow the loss.
+        let knownBytes = self.walBytes ?? 0
+        let reportedBytes = other.walBytes ?? 0
+        guard reportedBytes >= knownBytes else { return }
         self.loss.learn(other.loss)
-        (self.maxWALBytes, self.walBytes) = (self.maxWALBytes ?? other.maxWALBytes, other.walBytes ?? self.walBytes)
+        self.maxWALBytes = self.maxWALBytes ?? other.maxWALBytes
+        self.walBytes = other.walBytes ?? self.walBytes
     }
 }
 

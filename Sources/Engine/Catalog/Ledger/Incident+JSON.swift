@@ -7,7 +7,9 @@ extension CatalogMachine {
     }
 
     private func json(of failover: Failover) -> String {
-        let (group, term, loss) = (failover.key.group, failover.key.term, failover.loss)
+        let group = failover.key.group
+        let term = failover.key.term
+        let loss = failover.loss
         var more =
             failover.maxWALBytes.map {
                 ",\"wal_bytes_lost\":\(failover.walBytes.map { "\($0)" } ?? "null"),\"wal_bytes_lost_max\":\($0)"
@@ -15,8 +17,9 @@ extension CatalogMachine {
         more += ",\"group_id\":\(group.rawValue)"
         if loss == .unknown { more += ",\"loss_unknown\":true" }
         if case .atMost = loss, self.spaces.hasDropped(group) { more += ",\"space_dropped\":true" }
-        let item =
-            loss.isNone ? nil : self.tails.item(of: group, term).flatMap { $0.writes > 0 && !$0.isDropped ? $0 : nil }
+        // The quarantine's item is named only while it has writes that could be replayed.
+        var item = loss.isNone ? nil : self.tails.item(of: group, term)
+        if let found = item, found.writes == 0 || found.isDropped { item = nil }
         return """
             {"group":\(quoted(failover.name)),"from":\(failover.from),"to":\(failover.to),"era":\(term.era),\
             "term":\(term.numberInEra),"writes_lost":\(loss.count.map { "\($0)" } ?? "null"),\

@@ -17,7 +17,10 @@ package struct Incident: Equatable, Sendable {
         package var serving: UInt32
         package var all: UInt32
 
-        package init(serving: UInt32, all: UInt32) { (self.serving, self.all) = (serving, all) }
+        package init(serving: UInt32, all: UInt32) {
+            self.serving = serving
+            self.all = all
+        }
     }
 
     /// P_r after 1, 5 and 30 s, and at the end.
@@ -32,10 +35,12 @@ package struct Incident: Equatable, Sendable {
         }
         var nodes: Int? { self.samples.lazy.compactMap { $0 }.first.map { Int($0.all) } }
 
-        /// Those after the end repeat its value. What an earlier run did not see, this one does not say.
+        /// Takes the samples that are due. Once the condition is over, the later ones repeat the rate at its end.
+        /// - Parameter isWatched: false if an earlier run detected it. A sample that was due then is left out.
         mutating func sample(at age: Nanoseconds, isWatched: Bool, isOver: Bool, _ rate: () -> Sample) {
-            for at in Self.ages.indices where self.samples[at] == nil && (age >= Self.ages[at] ? isWatched : isOver) {
-                self.samples[at] = rate()
+            for at in Self.ages.indices where self.samples[at] == nil {
+                let isDue = age >= Self.ages[at]
+                if isDue ? isWatched : isOver { self.samples[at] = rate() }
             }
         }
 
@@ -56,7 +61,7 @@ package struct Incident: Equatable, Sendable {
     package var count: UInt64 = 1
     var observer = NodeID(0)
     package var detected = WallTime(nanoseconds: 0)
-    /// T_r.
+    /// T_r, the detection time: from the last sign of health until the detection.
     package var window: Nanoseconds = 0
     /// For how long after the detection some space was out of service. Nil if none was, or one still is.
     package var outage: Nanoseconds?
@@ -64,7 +69,7 @@ package struct Incident: Equatable, Sendable {
     var blackout: Nanoseconds?
     /// From the detection until the nodes at fault were in full service.
     package var back: Nanoseconds?
-    /// D, by the node at which the request waited.
+    /// D, the longest wait of a request, for each node at which one waited.
     package var delays: [NodeID: Nanoseconds] = [:]
     package var refused: UInt64 = 0
     package var rates = Rates()
@@ -73,7 +78,7 @@ package struct Incident: Equatable, Sendable {
     var actions: [String] = []
 
     package var kind: Kind { self.cause.kind }
-    /// T_c.
+    /// T_c, the repair time: from the detection until service resumed, or without an outage until the nodes were back.
     package var repair: Nanoseconds? { self.outage ?? self.back }
     /// R = T_r + T_c.
     package var recovery: Nanoseconds? { self.outage.map { saturating(self.window, $0) } }

@@ -43,8 +43,19 @@ extension Incident.Rates: LedgerCoded {
 extension WriteLoss: LedgerCoded {
     static var blank: Self { .unknown }
     mutating func code(_ coder: inout LedgerCoder) {
-        let (tag, bound) = (coder.number(self == .unknown ? 2 : self.count == nil ? 1 : 0), coder.number(self.bound))
-        self = tag == 0 ? .exactly(bound) : tag == 1 ? .atMost(bound) : .unknown
+        let ownTag: UInt64 =
+            switch self {
+            case .exactly: 0
+            case .atMost: 1
+            case .unknown: 2
+            }
+        let tag = coder.number(ownTag)
+        let bound = coder.number(self.bound)
+        switch tag {
+        case 0: self = .exactly(bound)
+        case 1: self = .atMost(bound)
+        default: self = .unknown
+        }
     }
 }
 

@@ -10,14 +10,16 @@ struct LedgerCoder {
     var isReading: Bool { self.input != nil }
 
     static func encode(_ value: some LedgerCoded) -> [UInt8] {
-        var (coder, value) = (LedgerCoder(), value)
+        var coder = LedgerCoder()
+        var value = value
         coder.code(&value)
         return coder.bytes
     }
 
     /// Nil unless the rest of the bytes are exactly one value.
     static func decode<Value: LedgerCoded>(_ reader: inout FieldReader) -> Value? {
-        var (coder, value) = (LedgerCoder(input: reader), Value.blank)
+        var coder = LedgerCoder(input: reader)
+        var value = Value.blank
         coder.code(&value)
         reader = coder.input!
         return coder.isValid && reader.isAtEnd ? value : nil
@@ -111,6 +113,7 @@ extension Array: LedgerCoded where Element: LedgerCoded {
             return
         }
         self = []
+        // The count comes from outside. So no room is reserved for it, and the loop ends when the bytes do.
         while coder.isValid, self.count < count {
             self.append(.blank)
             coder.code(&self[self.count - 1])

@@ -8,7 +8,11 @@ package enum ServiceLevel: String, Encodable, Sendable {
 
     /// - Parameter problems: incidents whose nodes are not back, and whatever else needs attention.
     package init(unserved: [String], problems: Int) {
-        self = !unserved.isEmpty ? .unavailable : problems > 0 ? .degraded : .healthy
+        if !unserved.isEmpty {
+            self = .unavailable
+        } else {
+            self = problems > 0 ? .degraded : .healthy
+        }
     }
 
     /// - Parameter served: by each node that could be asked.

@@ -2,6 +2,7 @@ package import Replication
 
 /// Measures at one node when each space was out of service, and what its requests met with.
 package struct ServiceMeter: Sendable {
+    /// An interruption that has not ended. A space has at most one.
     private struct Open {
         var fact: ServiceInterruption
         let began: Instant
@@ -12,6 +13,11 @@ package struct ServiceMeter: Sendable {
         mutating func extend(to now: Instant) {
             self.fact.length = max(self.fact.length, now - self.began)
             if !self.fact.isServed { self.fact.outage = self.fact.length }
+        }
+
+        /// Whether the outage has lasted, and now waits for other nodes than those that it has blamed.
+        func hasChangedCause(to nodes: [NodeID]) -> Bool {
+            self.fact.length >= ServiceInterruption.threshold && !nodes.isEmpty && Set(nodes) != Set(self.fact.blamed)
         }
     }
 
@@ -25,7 +31,10 @@ package struct ServiceMeter: Sendable {
     private var open: [GroupID: Open] = [:]
     private var ended: [ServiceInterruption] = []
 
-    package init(me: NodeID, run: Run) { (self.me, self.lastNumber) = (me, run << 20) }
+    package init(me: NodeID, run: Run) {
+        self.me = me
+        self.lastNumber = run << 20
+    }
 
     package var groups: [GroupID] { self.open.keys.sorted() }
     package var isAnyOut: Bool { self.open.values.contains { !$0.fact.isServed } }
@@ -36,22 +45,24 @@ package struct ServiceMeter: Sendable {
         self.open.values.contains { $0.fact.outage != nil && $0.fact.blamed.contains(node) }
     }
 
-    /// A lasting outage continues as another interruption when it comes to wait for other nodes.
+    /// Notes that the space is out of service now. A lasting outage continues as another interruption when it comes to wait
+    /// for other nodes, so that each part can be attributed to its own fault.
     ///
     /// - Parameters:
-    ///   - nodes: empty if it lacks only a leader.
-    ///   - last: who served before.
+    ///   - nodes: those that it waits for. Empty if it lacks only a leader.
+    ///   - last: the leader that served before.
     package mutating func out(
         _ group: GroupID, for nodes: [NodeID], after last: (leader: NodeID, term: Term)?, isPlanned: Bool = false,
         unnoticed: Nanoseconds = 0, now: Reading
     ) {
         if self.isOut(group) { self.open[group]!.extend(to: now.instant) }
         let before = self.isOut(group) ? self.open[group] : nil
-        if before.map({
-            $0.fact.length >= ServiceInterruption.threshold && !nodes.isEmpty && Set(nodes) != Set($0.fact.blamed)
-        }) ?? true {
+        let beginsInterruption = before?.hasChangedCause(to: nodes) ?? true
+        if beginsInterruption {
             var open = self.begin(group, at: now.instant, now: now)
-            (open.fact.termBefore, open.fact.isPlanned, open.fact.outage) = (last?.term ?? 0, isPlanned, 0)
+            open.fact.termBefore = last?.term ?? 0
+            open.fact.isPlanned = isPlanned
+            open.fact.outage = 0
             open.unnoticed = before.map { $0.unnoticed + $0.fact.length } ?? unnoticed
             if nodes.isEmpty, let last { open.fact.blamed = [last.leader] }
             self.open[group] = open
@@ -65,7 +76,9 @@ package struct ServiceMeter: Sendable {
     package mutating func served(_ group: GroupID, term: Term, now: Instant) {
         guard var open = self.open[group], !open.fact.isServed else { return }
         open.extend(to: now)
-        (open.fact.isServed, open.fact.termAfter, open.reportAfter) = (true, term, now)
+        open.fact.isServed = true
+        open.fact.termAfter = term
+        open.reportAfter = now
         self.open[group] = open
     }
 
@@ -101,15 +114,14 @@ package struct ServiceMeter: Sendable {
         self.ended.append(fact)
     }
 
-    /// What is to be reported. One that lasts is reported ever more rarely, and at least every minute.
+    /// The interruptions that are to be reported now. One that lasts is reported ever more rarely, but at least every minute.
     package mutating func takeNews(now: Instant) -> [ServiceInterruption] {
         var news: [ServiceInterruption] = []
         for group in self.groups {
             let open = self.open[group]!
             let isCalm = now - (open.began + open.fact.length) >= ConditionSet.calm
-            if open.fact.isServed,
-                isCalm || open.fact.length - (open.fact.outage ?? 0) >= Self.maxLength + open.fact.longestWait
-            {
+            // An interruption outlasts its outage, so that it also takes the requests that complete just after it.
+            if open.fact.isServed, isCalm || Self.hasGoneOnTooLong(open.fact) {
                 self.end(group)
             } else if now >= open.reportAfter {
                 self.open[group]!.reportAfter = now + min(max(.seconds(1), open.fact.length / 4), .seconds(60))
@@ -120,9 +132,16 @@ package struct ServiceMeter: Sendable {
         return self.ended + news
     }
 
+    private static func hasGoneOnTooLong(_ fact: ServiceInterruption) -> Bool {
+        let timeInService = fact.length - (fact.outage ?? 0)
+        return timeInService >= Self.maxLength + fact.longestWait
+    }
+
+    /// The space's open interruption, if a request that has waited since then has met its outage.
     private func outage(of group: GroupID, meeting since: Instant) -> Open? {
         guard let open = self.open[group], let outage = open.fact.outage else { return nil }
-        return !open.fact.isServed || since <= open.began + outage ? open : nil
+        let hasMetOutage = !open.fact.isServed || since <= open.began + outage
+        return hasMetOutage ? open : nil
     }
 
     private mutating func disturb(
@@ -131,7 +150,8 @@ package struct ServiceMeter: Sendable {
     ) {
         if self.open[group] == nil {
             var open = self.begin(group, at: since, now: now)
-            (open.fact.isServed, open.fact.blamed) = (true, nodes)
+            open.fact.isServed = true
+            open.fact.blamed = nodes
             self.open[group] = open
         }
         let wasNotable = self.open[group]!.fact.isNotable

@@ -12,7 +12,8 @@ struct TimeSpan {
     let end: UInt64
 
     init(_ start: WallTime, _ end: WallTime) {
-        (self.start, self.end) = (start.nanoseconds, max(start, end).nanoseconds)
+        self.start = start.nanoseconds
+        self.end = max(start, end).nanoseconds
     }
 
     init(at time: WallTime) { self.init(time, time) }
@@ -31,10 +32,14 @@ struct TimeSpan {
         func span(_ start: UInt64, _ end: UInt64) -> TimeSpan {
             TimeSpan(WallTime(nanoseconds: start), WallTime(nanoseconds: end))
         }
-        return others.filter { self.overlap(with: $0) > 0 }.reduce([self]) { parts, other in
-            parts.flatMap { [span($0.start, min($0.end, other.start)), span(max($0.start, other.end), $0.end)] }.filter
-            { $0.length > 0 }
+        var parts = [self]
+        for other in others where self.overlap(with: other) > 0 {
+            let beforeAndAfter = parts.flatMap { part in
+                [span(part.start, min(part.end, other.start)), span(max(part.start, other.end), part.end)]
+            }
+            parts = beforeAndAfter.filter { $0.length > 0 }
         }
+        return parts
     }
 
     func touches(_ other: TimeSpan) -> Bool { self.gap(to: other) <= Self.skew }

@@ -12,7 +12,7 @@ struct Vacancy {
     static func all(among conditions: [NodeCondition], present: Set<NodeID>) -> [Vacancy] {
         var all: [Vacancy] = []
         for condition in conditions.sorted(by: { $0.span.start < $1.span.start }) {
-            if let last = all.last, last.end.map({ condition.span.start <= $0.nanoseconds }) ?? true {
+            if let last = all.last, last.lasts(until: condition.span.start) {
                 all[all.count - 1].conditions.append(condition)
             } else {
                 all.append(Vacancy(conditions: [condition], present: present))
@@ -24,6 +24,11 @@ struct Vacancy {
     var isOver: Bool { self.end != nil }
     private var first: NodeCondition { self.conditions[0] }
     private var start: WallTime { self.first.time.earlier(by: self.first.window) }
+
+    private func lasts(until time: UInt64) -> Bool {
+        guard let end = self.end else { return true }
+        return time <= end.nanoseconds
+    }
 
     /// Nil while it lasts. An observer that has restarted meanwhile may have seen the end late.
     private var end: WallTime? {
