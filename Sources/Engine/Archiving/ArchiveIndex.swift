@@ -11,7 +11,7 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
         case dropped
     }
 
-    /// Added to the state.
+    /// A flag in the byte of the state.
     private static let hasCommonPosition: UInt8 = 0x80
 
     package var source: Source
@@ -21,7 +21,7 @@ package struct Chain: Equatable, Sendable, ArchiveCodable {
     package var tip: StreamPosition
     /// It holds every change of an earlier time.
     package var until: WallTime
-    /// All chains of an index that have one have it of the same moment.
+    /// Its part of the latest common moment, if it has one. All chains of an index speak of the same moment.
     package var common: CommonPosition?
 
     init(of source: Source, startingWith stretch: Stretch, since: WallTime) {

@@ -3,7 +3,7 @@ package import Formats
 /// One object of the archive: what all streams have added since the batch before.
 package struct Batch: Equatable, Sendable, ArchiveCodable {
     package var number: UInt64
-    /// With this batch stored. A large cluster has it only in some batches.
+    /// The index once this batch is stored. A large cluster has it only in some batches.
     package var index: ArchiveIndex?
     package var stretches: [Stretch]
 

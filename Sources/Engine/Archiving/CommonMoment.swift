@@ -24,8 +24,11 @@ package struct CommonPosition: Equatable, Sendable, ArchiveCodable {
 }
 
 extension Source {
-    /// Not so the catalog, or the log of a supervised space, which only says who its primary is.
-    package var hasClientData: Bool { self.kind != nil && self.stream.isWAL == (self.kind == .postgres) }
+    /// False for the catalog, and for the log of a supervised space, which only says who its primary is.
+    package var hasClientData: Bool {
+        guard let kind = self.kind else { return false }
+        return kind == .postgres ? self.stream.isWAL : !self.stream.isWAL
+    }
 }
 
 /// The moments that the uploader has found, until the archive has reached them.
@@ -35,6 +38,7 @@ struct PendingMoments: Sendable {
     /// This many moments that the archive has yet to reach are kept. The oldest is dropped.
     private static let maxCount = 64
 
+    /// Where one stream ended at a moment. The term tells whether the change that gets archived there is still that one.
     private struct Place {
         var position: CommonPosition
         let term: Term
@@ -47,21 +51,24 @@ struct PendingMoments: Sendable {
     mutating func add(_ ends: [StreamEnd], chain: (StreamID) -> Chain?) {
         var moment: [StreamID: Place] = [:]
         for end in ends {
-            // A leader that has less than the archive has been replaced.
+            // A leader that has less than the archive has been replaced, so its end says nothing about the moment.
             guard let chain = chain(end.stream), chain.tip.index <= end.index else { continue }
             moment[end.stream] = Place(position: CommonPosition(index: end.index, until: chain.until), term: end.term)
         }
         self.moments = self.moments.suffix(Self.maxCount - 1) + [moment]
     }
 
-    /// A failover may have put other changes at the place that a moment names. The stream then has no part in it.
+    /// Checks a stretch against the moments whose places it reaches. A leader names its end before that is agreed, so a
+    /// failover may have put another change there. The stream then has no part in that moment.
     mutating func follow(_ stretch: Stretch) {
         for at in self.moments.indices {
             guard var place = self.moments[at][stretch.stream] else { continue }
             let index = place.position.index
+            // A stretch that goes beyond the place speaks of times after the moment.
             if stretch.to.index <= index { place.position.until = max(place.position.until, stretch.until) }
             let isReached = stretch.from.index < index && index <= stretch.to.index
-            self.moments[at][stretch.stream] = isReached && stretch.term(at: index) != place.term ? nil : place
+            let isReplaced = isReached && stretch.term(at: index) != place.term
+            self.moments[at][stretch.stream] = isReplaced ? nil : place
         }
     }
 
@@ -69,7 +76,8 @@ struct PendingMoments: Sendable {
         for at in self.moments.indices { self.moments[at][stream] = nil }
     }
 
-    /// Removes the newest moment that all chains have reached, apart from those that lag. Nil if there is none.
+    /// Returns the newest moment that all chains have reached, apart from those that lag, or nil if there is none. That moment
+    /// and all older ones are removed.
     ///
     /// - Parameter chains: the open ones with clients' data.
     mutating func takeReached(by chains: [Chain]) -> [StreamID: CommonPosition]? {
@@ -90,7 +98,7 @@ struct PendingMoments: Sendable {
 }
 
 extension Stretch {
-    /// Of the entry at that index, or the timeline of WAL.
+    /// The term of the entry at that index, which has to be in the stretch. For WAL it is the timeline.
     fileprivate func term(at index: UInt64) -> Term? {
         guard !self.stream.isWAL else { return self.to.hash.low }
         return try? self.body.withUnsafeBytes { bytes in

@@ -4,9 +4,9 @@ package import Replication
 /// Where a stream ends at its leader, including what is not agreed yet.
 package struct StreamEnd: Hashable, Sendable, ArchiveCodable {
     package var stream: StreamID
-    /// Of the last entry; in WAL, how far it is flushed.
+    /// The last entry's index. In WAL, it is how far that is flushed.
     package var index: UInt64
-    /// That entry's; in WAL, the timeline.
+    /// That entry's term. In WAL, it is the timeline.
     package var term: Term
 
     package init(of stream: StreamID, index: UInt64, term: Term) {
@@ -32,7 +32,7 @@ package struct WriteHold: Equatable, Sendable, ArchiveCodable {
     /// The archive's hold takes three round trips. It may come every second, so a node that hangs must cost little.
     package static let brief = Nanoseconds.milliseconds(300)
 
-    /// Random.
+    /// A random number, by which later requests name this hold.
     package var token: UInt64
     package var streams: [StreamID]
     /// The node ends it by itself after this time, or after `longest`.

@@ -17,6 +17,7 @@ package struct Promotion: Sendable {
     }
 
     package private(set) var step = Step.list
+    /// The latest batch at the first listing. If there is a later one after the wait, the old site is alive.
     private var first: UInt64?
     private var hasMarker = false
 

@@ -13,7 +13,10 @@ package struct StreamID: Hashable, Comparable, Sendable, ArchiveCodable {
         self.isWAL = isWAL
     }
 
-    package static func < (a: Self, b: Self) -> Bool { a.group != b.group ? a.group < b.group : !a.isWAL && b.isWAL }
+    package static func < (a: Self, b: Self) -> Bool {
+        guard a.group == b.group else { return a.group < b.group }
+        return !a.isWAL && b.isWAL
+    }
 
     package func encode(into out: inout [UInt8]) {
         out.put(self.group)
@@ -28,7 +31,8 @@ package struct StreamID: Hashable, Comparable, Sendable, ArchiveCodable {
 /// A stream, and the space that it is a part of.
 package struct Source: Equatable, Sendable, ArchiveCodable {
     package static let systemName = "system"
-    /// Added to the kind. A release that does not know skips then refuses the archive.
+    /// A flag in the byte of the kind. A release that does not know skips takes it for an unknown kind, and refuses the archive
+    /// instead of replaying a command that was skipped.
     private static let hasSkips: UInt8 = 0x80
 
     package var stream: StreamID

@@ -46,6 +46,7 @@ package struct SpacePeriods: Equatable, Sendable {
     }
 
     private init(_ chains: [Chain], _ bases: [StreamID: [Base]]) {
+        // A chain can be restored from its earliest base on.
         func period(of chain: Chain) -> Period? {
             guard let first = bases[chain.source.stream]?.filter({ $0.starts(chain) }).map(\.time).min() else {
                 return nil
@@ -57,7 +58,9 @@ package struct SpacePeriods: Equatable, Sendable {
         self.name = source.space
         self.kind = source.kind
         self.chains = chains
-        self.periods = streams.count == source.parts ? streams.dropFirst().reduce(streams[0], Self.common) : []
+        // A moment can be restored only if each of the space's streams has it.
+        let hasAllStreams = streams.count == source.parts
+        self.periods = hasAllStreams ? streams.dropFirst().reduce(streams[0], Self.common) : []
         self.isCurrent = chains.count { $0.state == .open && period(of: $0) != nil } == source.parts
     }
 

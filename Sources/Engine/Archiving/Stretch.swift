@@ -3,9 +3,9 @@ package import Replication
 
 /// A place in a stream, which also names all that came before it.
 package struct StreamPosition: Hashable, Sendable, ArchiveCodable {
-    /// Of an entry; in WAL, the end of a record.
+    /// An entry's index. In WAL, it is the end of a record.
     package var index: UInt64
-    /// That entry's hash; in WAL, the timeline in its low half.
+    /// That entry's hash. In WAL, its low half is the timeline.
     package var hash: Hash128
 
     package init(index: UInt64, hash: Hash128) {
@@ -64,7 +64,7 @@ package struct Stretch: Equatable, Sendable, ArchiveCodable {
     /// Of WAL that changes the schema: the tables as they are afterwards.
     package var tables: [TableName]?
 
-    /// An empty one.
+    /// Makes a stretch without any change.
     package init(of stream: StreamID, at position: StreamPosition, until: WallTime) {
         self.stream = stream
         self.from = position
@@ -82,7 +82,8 @@ package struct Stretch: Equatable, Sendable, ArchiveCodable {
         self.until = max(self.until, entry.time)
     }
 
-    /// Computes their hashes again, and throws unless they lead from `from` to `to`.
+    /// Decodes the entries. The body has no hashes, so they are computed again. It throws unless they lead from `from` to `to`,
+    /// which proves that no entry is damaged, missing or of another history.
     package func entries(key: HashKey) throws -> [Entry] {
         try self.body.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)

@@ -1,10 +1,28 @@
 package import Replication
 
-/// Decides what goes into the archive (docs/decisions/0058-continuous-archive.md).
+/// Decides what goes into the continuous archive (docs/decisions/0058-continuous-archive.md). It is the place to begin reading
+/// this module, which does no I/O.
 ///
-/// In each round the caller passes the cluster's streams to `follow`, puts the `questions` to the nodes, and stores the `batch`.
-/// If storing fails, it makes a new uploader from the last index that the target has. Two uploaders at once store equal
-/// entries, which is harmless.
+/// ## Model
+///
+/// A *stream* is a group's log, or PostgreSQL's WAL. The nodes hand it out in *stretches*. A `Chain` is a run of one stream
+/// that the archive holds without a gap, and its *tip* is where it ends. A restore starts from a `Base`, which is a copy of the
+/// state, and replays that base's chain. The target stores numbered batches, each with the stretches of one round. Some of
+/// them also have the `ArchiveIndex`, which lists the chains, and is the uploader's only lasting state.
+///
+/// In each round the caller passes the cluster's streams to `follow`, puts the `questions` to the nodes, gives their answers to
+/// `take`, and stores the `batch`. If storing fails, it makes a new uploader from the last index that the target has.
+///
+/// ## Invariants
+///
+/// - The archive has only changes that no failover can take back. So two uploaders that run at once store equal entries, which
+///   is harmless.
+/// - A stretch joins a chain only if it begins at the tip, by index and by hash. Where no node can continue a chain, it is
+///   closed as broken, and a new one begins that needs a base of its own. So a gap is never hidden.
+/// - A stream has at most one open chain.
+/// - A bucket's entries enter a batch only after the chunks that they name are stored.
+/// - `archived` never claims more than the target has, because the nodes drop their entries by it.
+/// - All common positions of one index belong to one moment (docs/decisions/0080-one-moment.md).
 package struct Uploader: Sendable {
     /// An idle cluster still stores a batch this often, which shows that it is alive and its archive complete.
     package static let heartbeat = Nanoseconds.seconds(5)
@@ -23,18 +41,22 @@ package struct Uploader: Sendable {
     /// The archive remembers this many ended periods of shards and databases. Older ones cannot be restored.
     private static let maxClosedChains = 10_000
 
-    /// As the target has it.
+    /// The latest index that the target has.
     package private(set) var archived: ArchiveIndex
     package private(set) var nextNumber: UInt64
+    /// The index as it will be once `stretches` are stored.
     private var index: ArchiveIndex
     /// Where each stream's open chain is in `index`.
     private var places: [StreamID: Int] = [:]
     private var sources: [StreamID: Source] = [:]
+    /// The contents of the next batch, and their size.
     private var stretches: [Stretch] = []
     private var bytes = 0
-    /// Of buckets, until the chunks that they name are stored.
+    /// The stretches of buckets, until the chunks that they name are stored.
     private var waiting: [StreamID: Stretch] = [:]
+    /// Since when no node that answers has been able to continue a stream's chain.
     private var lackingSince: [StreamID: WallTime] = [:]
+    /// The last batch with an index that this uploader has stored.
     private var indexed: (number: UInt64, time: WallTime)?
     private var hasChainsChanged = false
     private var gaps: [Chain] = []
@@ -62,6 +84,7 @@ package struct Uploader: Sendable {
 
     // MARK: Streams
 
+    /// Takes the cluster's list of streams, and closes the chains of those that were dropped or are no longer wanted.
     /// - Parameter isWanted: false for a space that the schedule leaves out.
     package mutating func follow(_ list: SourceList, where isWanted: (Source) -> Bool = { _ in true }) {
         let sources = list.sources
@@ -70,6 +93,7 @@ package struct Uploader: Sendable {
         for source in sources where !source.skips.isEmpty { self.addSkips(of: source) }
         let existing = Set(sources.map(\.stream))
         for stream in self.followed where self.sources[stream] == nil {
+            // A stream that the list merely lacks keeps its chain, because that node's catalog may be behind.
             if list.dropped.contains(stream) {
                 self.close(stream, as: .dropped)
             } else if existing.contains(stream) {
@@ -78,7 +102,8 @@ package struct Uploader: Sendable {
         }
     }
 
-    /// None is ever taken back: the catalog may be behind, or have forgotten an old one.
+    /// Records the commands that the replicas have skipped, so that a replay skips them too. No skip is ever removed, because
+    /// the catalog that lacks it may be behind, or may have forgotten an old one.
     private mutating func addSkips(of source: Source) {
         guard let at = self.places[source.stream] else { return }
         for key in source.skips where !self.index.chains[at].source.skips.contains(key) {
@@ -87,17 +112,19 @@ package struct Uploader: Sendable {
         }
     }
 
-    /// Those that have an open chain.
+    /// The streams that have an open chain.
     package var followed: [StreamID] { self.places.keys.sorted() }
 
     /// Each round begins with another stream, so that a busy one cannot fill every batch.
     package var questions: [StreamQuestion] {
         guard !self.isFull else { return [] }
         let holdsTooMuch = self.waiting.values.reduce(0) { $0 + $1.body.count } >= Self.batchBytes
-        let streams = self.sources.values.filter {
-            self.waiting[$0.stream] == nil && !(holdsTooMuch && $0.kind == .files)
+        let askable = self.sources.values.filter { source in
+            // The tip is still before a stretch that waits for its chunks, so the answer would repeat that stretch.
+            guard self.waiting[source.stream] == nil else { return false }
+            return !(holdsTooMuch && source.kind == .files)
         }
-        .map(\.stream).sorted()
+        let streams = askable.map(\.stream).sorted()
         let first = streams.isEmpty ? 0 : self.round % streams.count
         return (streams[first...] + streams[..<first]).map { StreamQuestion($0, after: self.tip(of: $0)) }
     }
@@ -106,10 +133,11 @@ package struct Uploader: Sendable {
 
     // MARK: Answers
 
-    /// Ignores a stretch that does not continue the stream's chain, since it may belong to another history.
+    /// Takes a node's answer. The first one for a stream only opens its chain, which begins at the answer's end.
     package mutating func take(_ stretch: Stretch, at now: WallTime) {
         guard let source = self.sources[stretch.stream], self.waiting[stretch.stream] == nil else { return }
         guard let tip = self.tip(of: stretch.stream) else { return self.open(source, with: stretch, now) }
+        // A stretch that begins elsewhere may belong to another history, or would leave a gap or an overlap.
         guard stretch.from == tip else { return }
         self.lackingSince[stretch.stream] = nil
         if source.kind == .files, !stretch.body.isEmpty {
@@ -119,9 +147,10 @@ package struct Uploader: Sendable {
         }
     }
 
-    /// The stream's leader cannot continue its chain, and no other node has.
+    /// The stream's leader cannot continue its chain, and no other node has continued it.
     ///
-    /// - Parameter isCertain: every node has answered.
+    /// - Parameter isCertain: every node has answered. Otherwise the chain breaks only after `patience`, because the node
+    ///   that is silent may have the entries.
     package mutating func noteLacking(_ stream: StreamID, isCertain: Bool, at now: WallTime) {
         if isCertain || self.hasWaited(for: stream, now, Self.patience) { self.breakChain(of: stream) }
     }
@@ -140,11 +169,13 @@ package struct Uploader: Sendable {
         guard let at = self.places[stretch.stream] else { return }
         self.index.chains[at].tip = stretch.to
         self.index.chains[at].until = max(self.index.chains[at].until, stretch.until)
+        // While the chain still ends at its common position, the moment covers all that the chain does.
         if stretch.to.index == self.index.chains[at].common?.index {
             let until = self.index.chains[at].until
             self.index.chains[at].common?.until = until
         }
         self.moments.follow(stretch)
+        // An empty stretch only advances the chain's time, which the index carries.
         guard stretch.from != stretch.to else { return }
         self.stretches.append(stretch)
         self.bytes += stretch.body.count
@@ -156,10 +187,10 @@ package struct Uploader: Sendable {
         self.index.chains.filter { $0.state == .open && $0.source.hasClientData }
     }
 
-    /// Those that are to end at one moment.
+    /// The streams that are to end at one moment.
     package var streamsOfMoment: [StreamID] { self.chainsWithClientData.map(\.source.stream) }
 
-    /// Each of them ends at its common position.
+    /// Whether each of those streams ends at its common position.
     package var endsAtOneMoment: Bool { self.chainsWithClientData.allSatisfy { $0.common?.index == $0.tip.index } }
 
     /// - Parameter ends: where streams ended at one instant, which is later than all answers so far.
@@ -184,13 +215,16 @@ package struct Uploader: Sendable {
         self.hasChainsChanged = true
     }
 
-    /// The disks may have gone back, which only a log's hashes show. PostgreSQL then uses its timelines again for other WAL,
-    /// and the catalog never reports the drop of a space that it has forgotten.
+    /// Ends a chain that no node can continue. The reason may be that the disks have gone back in time, which only a log's
+    /// hashes show. So the chains that could not notice that by themselves end too.
     private mutating func breakChain(of stream: StreamID) {
         guard let at = self.places[stream] else { return }
         self.gaps.append(self.index.chains[at])
+        // PostgreSQL would use its timelines again for other WAL, which would seem to continue the chain.
+        let wal = StreamID(stream.group, isWAL: true)
+        // A catalog that has gone back never reports the drop of a space that it has forgotten.
         let forgotten = stream == .system ? self.followed.filter { self.sources[$0] == nil } : []
-        for ended in [stream, StreamID(stream.group, isWAL: true)] + forgotten { self.close(ended, as: .broken) }
+        for ended in [stream, wal] + forgotten { self.close(ended, as: .broken) }
     }
 
     private mutating func close(_ stream: StreamID, as state: Chain.State) {
@@ -204,6 +238,7 @@ package struct Uploader: Sendable {
     }
 
     private mutating func hasWaited(for stream: StreamID, _ now: WallTime, _ length: Nanoseconds) -> Bool {
+        // If the clock has gone back, the wait begins again.
         let since = min(now, self.lackingSince[stream] ?? now)
         self.lackingSince[stream] = since
         return now.nanoseconds - since.nanoseconds >= length
@@ -242,15 +277,18 @@ package struct Uploader: Sendable {
     ///
     /// - Parameter isAwaited: somebody waits for the archive to be complete.
     package func batch(at now: WallTime, isAwaited: Bool = false) -> Batch? {
-        let isIndexDue =
-            self.indexed.map {
-                now < $0.time || now.nanoseconds - $0.time.nanoseconds >= Self.heartbeat
-                    || !self.stretches.isEmpty && self.nextNumber - $0.number >= Self.indexDistance
-            } ?? true
-        let needsIndex = isIndexDue || isAwaited || self.hasChainsChanged
+        let needsIndex = self.isIndexDue(at: now) || isAwaited || self.hasChainsChanged
         guard needsIndex || !self.stretches.isEmpty else { return nil }
         let hasIndex = needsIndex || self.index.chains.count <= Self.smallIndex
         return Batch(number: self.nextNumber, index: hasIndex ? self.index : nil, stretches: self.stretches)
+    }
+
+    private func isIndexDue(at now: WallTime) -> Bool {
+        guard let last = self.indexed else { return true }
+        let hasClockGoneBack = now < last.time
+        if hasClockGoneBack { return true }
+        if now.nanoseconds - last.time.nanoseconds >= Self.heartbeat { return true }
+        return !self.stretches.isEmpty && self.nextNumber - last.number >= Self.indexDistance
     }
 
     package mutating func stored(_ batch: Batch, at now: WallTime) {
@@ -275,9 +313,13 @@ extension Uploader {
     /// - Parameter numbers: of the listed batches, in order.
     package static func firstContested(among numbers: [UInt64]) -> UInt64? {
         guard let latest = numbers.last else { return nil }
-        return zip(numbers, numbers.dropFirst()).first { $0 == $1 && latest - $0 <= Self.overlap }?.0
+        for (number, next) in zip(numbers, numbers.dropFirst()) where number == next {
+            if latest - number <= Self.overlap { return number }
+        }
+        return nil
     }
 
+    /// The index that is complete up to the latest time.
     /// - Parameter indexes: in the order of their batches. Of equals, the later one counts.
     package static func furthest(of indexes: some BidirectionalCollection<ArchiveIndex>) -> ArchiveIndex? {
         indexes.reversed().max { $0.until?.nanoseconds ?? 0 < $1.until?.nanoseconds ?? 0 }
