@@ -1,5 +1,5 @@
-/// What a file holds, while somebody has it open: pieces of what the cluster has of it, and of what was written since. Nothing in
-/// it is ever moved: a write puts a piece in the place of others, and its bytes after those that came before.
+/// What a file holds while somebody has it open: a list of pieces, of the *object* that the cluster has and of what was
+/// written since. No bytes are ever moved. A write puts a piece in the place of others, and adds its bytes to `written`.
 struct FileImage {
     enum Source: Hashable {
         /// The object, as it was last read or written.
@@ -30,6 +30,12 @@ struct FileImage {
         /// In the file.
         var start: UInt64
         var end: UInt64 { self.start + self.length }
+
+        /// Whether it goes on in the same source where the other piece ends.
+        func continues(_ other: Piece) -> Bool {
+            guard self.source == other.source else { return false }
+            return self.source.isZeros || other.offset + other.length == self.offset
+        }
     }
 
     enum Change {
@@ -38,20 +44,20 @@ struct FileImage {
         case truncation(to: UInt64)
     }
 
-    /// One after the other, without gaps.
+    /// In the order of the file, without gaps.
     private(set) var pieces: [Piece] = []
-    /// What has come since the last part was made.
+    /// The bytes that were written since the last part was made.
     private(set) var written: [UInt8] = []
-    /// Other contents than the object's.
+    /// Whether there is anything to commit.
     private(set) var isChanged = false
-    /// Where the object ended, if nothing but bytes after that has come since.
+    /// Where the object ends, if all changes are appends. Their bytes then go to wherever the file ends at the commit.
     private(set) var appended: UInt64?
     /// The smallest size that the file was truncated to.
     private(set) var truncatedTo: UInt64?
 
     init(objectSize: UInt64) { self.revert(to: objectSize) }
 
-    /// The object alone.
+    /// Forgets all changes.
     mutating func revert(to objectSize: UInt64) {
         self.pieces = objectSize == 0 ? [] : [Piece(source: .object, offset: 0, length: objectSize, start: 0)]
         self.written = []
@@ -72,13 +78,15 @@ struct FileImage {
         switch change {
         case .append: !self.isChanged || self.appended != nil
         case .write: self.appended == nil
+        // A truncation that cuts off all appended bytes leaves none that would need an offset.
         case .truncation(let size): size <= self.appended ?? .max
         }
     }
 
     /// The first piece that ends after `offset`.
     private func index(at offset: UInt64) -> Int {
-        var (low, high) = (0, self.pieces.count)
+        var low = 0
+        var high = self.pieces.count
         while low < high {
             let middle = (low + high) / 2
             if self.pieces[middle].end > offset { high = middle } else { low = middle + 1 }
@@ -88,7 +96,7 @@ struct FileImage {
 
     /// Cuts a piece in two where `offset` lies in it.
     ///
-    /// - Returns: the first that starts there or later.
+    /// - Returns: the position of the first piece that starts at `offset` or later.
     private mutating func cut(at offset: UInt64) -> Int {
         let at = self.index(at: offset)
         guard at < self.pieces.count, self.pieces[at].start < offset else { return at }
@@ -102,17 +110,16 @@ struct FileImage {
         return at + 1
     }
 
-    /// In the place of what is there; what lies between the end and `piece` is zeros.
+    /// Puts a piece in the place of what is there. A gap between the file's end and the piece becomes a hole.
     private mutating func put(_ piece: Piece) {
         guard piece.length > 0 else { return }
         self.isChanged = true
         self.appended = nil
         if piece.start > self.size { self.resize(to: piece.start) }
-        let (first, last) = (self.cut(at: piece.start), self.cut(at: piece.end))
-        // What goes on where the piece before it ends is one with it: a file that is written in order has few.
-        if first > 0, self.pieces[first - 1].source == piece.source,
-            piece.source.isZeros || self.pieces[first - 1].offset + self.pieces[first - 1].length == piece.offset
-        {
+        let first = self.cut(at: piece.start)
+        let last = self.cut(at: piece.end)
+        // Joining a piece to the one that it continues leaves few pieces in a file that is written in order.
+        if first > 0, piece.continues(self.pieces[first - 1]) {
             self.pieces[first - 1].length += piece.length
             self.pieces.removeSubrange(first..<last)
         } else {
@@ -123,7 +130,7 @@ struct FileImage {
     mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) {
         let length = UInt64(bytes.count)
         guard length > 0 else { return }
-        // Programs that write the same place again and again do not make it grow.
+        // Bytes that are in memory are overwritten in place, so that writing one place again and again takes no more memory.
         let at = self.index(at: offset)
         if at < self.pieces.count, self.pieces[at].source == .memory, self.pieces[at].start <= offset,
             self.pieces[at].end >= offset + length
@@ -141,6 +148,7 @@ struct FileImage {
     }
 
     mutating func append(_ bytes: UnsafeRawBufferPointer) {
+        // After any other change, the bytes are an ordinary write. `write` clears `appended`, so it is set afterwards.
         let start = self.isChanged ? self.appended : self.size
         self.write(bytes, at: self.size)
         if self.isChanged { self.appended = start }
@@ -162,7 +170,7 @@ struct FileImage {
         }
     }
 
-    /// Forgets what was written in `range`.
+    /// Forgets what was written in `range`, so that the object's bytes show there again, as far as it has any.
     mutating func giveUp(_ range: Range<UInt64>, objectSize: UInt64) {
         let written = range.clamped(to: 0..<self.size)
         let stored = written.clamped(to: 0..<min(objectSize, self.truncatedTo ?? .max))
@@ -192,7 +200,8 @@ struct FileImage {
         var at = self.index(at: range.lowerBound)
         while at < self.pieces.count, self.pieces[at].start < range.upperBound {
             var piece = self.pieces[at]
-            let (start, end) = (max(piece.start, range.lowerBound), min(piece.end, range.upperBound))
+            let start = max(piece.start, range.lowerBound)
+            let end = min(piece.end, range.upperBound)
             piece.offset += start - piece.start
             piece.length = end - start
             piece.start = start
@@ -208,7 +217,7 @@ struct FileImage {
         return self.pieces(in: range).allSatisfy { $0.source == .object || $0.source == .hole }
     }
 
-    /// Nil where some of it is at the cluster, or there is more than `limit`.
+    /// All bytes of the file. Nil if some of them are only at the cluster, or if there are more than `limit`.
     func contents(limit: Int) -> [UInt8]? {
         guard self.size <= UInt64(limit) else { return nil }
         if self.pieces.count == 1, self.pieces[0].source == .memory, self.pieces[0].length == UInt64(self.written.count)
@@ -240,8 +249,8 @@ struct FileImage {
         for at in self.pieces.indices where self.pieces[at].source == .object { self.pieces[at].source = .part(part) }
     }
 
-    /// Somebody else has changed the object, and this file its own places in it: those are kept, the rest is the object's. What was
-    /// added to its end comes after what it ends with now.
+    /// Another client has changed the object. The places that were written here are kept, and the rest is the new object's.
+    /// Appended bytes move to the new object's end.
     mutating func rebase(from oldSize: UInt64, to newSize: UInt64) {
         if let appended {
             var added = self
@@ -259,7 +268,9 @@ struct FileImage {
         let patch = self
         self.revert(to: min(newSize, patch.truncatedTo ?? .max))
         for piece in patch.pieces where piece.source != .object && piece.source != .hole { self.put(piece) }
-        if patch.size > self.size, patch.size != oldSize || patch.truncatedTo != nil { self.resize(to: patch.size) }
+        // The old size is restored only if it was set here. Otherwise another client's truncation would be undone.
+        let wasResizedHere = patch.size != oldSize || patch.truncatedTo != nil
+        if patch.size > self.size, wasResizedHere { self.resize(to: patch.size) }
         self.written = patch.written
         self.truncatedTo = patch.truncatedTo
         self.isChanged = true

@@ -316,9 +316,12 @@ struct KernelInodes {
     mutating func refuseForSize(_ id: UInt64, mayHaveName: Bool, at now: Nanoseconds) -> Bool {
         guard var inode = self.inodes[id], case .wrong(let first) = inode.size else { return false }
         defer { self.inodes[id] = inode }
-        let end = min((first ?? now) + Self.contestLength, (inode.refusedAt ?? now) + Self.lookupTimeout)
+        let firstRefusal = first ?? now
+        let refusedAt = inode.refusedAt ?? now
+        let end = min(firstRefusal + Self.contestLength, refusedAt + Self.lookupTimeout)
         if mayHaveName, now < end {
-            (inode.size, inode.refusedAt) = (.wrong(firstRefusal: first ?? now), inode.refusedAt ?? now)
+            inode.size = .wrong(firstRefusal: firstRefusal)
+            inode.refusedAt = refusedAt
             return true
         }
         // The kernel has asked for the attributes since the refusal. The inode stays in use, so it must grow again.

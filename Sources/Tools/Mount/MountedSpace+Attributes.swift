@@ -47,11 +47,13 @@ extension MountedSpace {
 
     private func changeAttributes(_ change: fuse_setattr_in, of node: Node) throws(PosixError) {
         try self.settleCommit(of: node)
-        let (old, oldFields) = (node.attributes, node.newFields)
+        let old = node.attributes
+        let oldFields = node.newFields
         self.setAttributes(change, of: node)
-        // Times wait for the data. Permissions that waited would undo a later change by another mount.
+        // New times wait for the data's commit. Permissions do not, or they would undo a later change by another mount.
         let isUrgent = self.hasLease && change.valid & UInt32(FATTR_MODE | FATTR_UID | FATTR_GID) != 0
         if node.image?.isChanged == true, !isUrgent { return }
+        // If the commit fails, this call's fields must not go with a later one. Those that waited for the data still do.
         defer { node.newFields = node.image?.isChanged == true ? oldFields : [] }
         do throws(PosixError) {
             if node === self.tree.root { try self.commitRoot(node) } else { try self.commit(node) }
@@ -78,7 +80,8 @@ extension MountedSpace {
         func time(_ seconds: UInt64, _ fraction: UInt32) -> UInt64 {
             seconds < 1 << 33 ? seconds * 1_000_000_000 + UInt64(fraction) : 0
         }
-        let (old, now) = (node.attributes, self.now())
+        let old = node.attributes
+        let now = self.now()
         func set(_ field: Attributes.Field, _ body: (inout Attributes) -> Void) {
             body(&node.attributes)
             node.attributes.changed = now

@@ -2,9 +2,10 @@ import Files
 import Glibc
 import Replication
 
-/// Commits the writes to an open file in a cluster without inodes. The mount applies the patch itself:
-/// each commit names the version of the file that it was built on, and if another
-/// client has changed the file since, the patch is applied to the new version and committed again. Otherwise:
+/// Commits the writes to an open file. With a lease, `commit` leaves the work to `MountedSpace+Patches`.
+///
+/// Without a lease, the mount applies the patch itself. Each commit names the version of the file that it was built on. If
+/// another client has changed the file since, the patch is applied to the new version and committed again. Otherwise:
 ///
 /// 1. Mount A reads the whole file in order to compact it.
 /// 2. Mount B writes a block and syncs.
@@ -20,23 +21,26 @@ extension MountedSpace {
     private static let maxSourceBytes = 512 << 10
     private static let maxSources = 8000
 
-    /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has all of
-    /// it or nothing.
+    /// Gives the cluster what was changed here; with the node's lock. One entry of the log replaces the file, so a reader has
+    /// all of it or nothing.
     func commit(_ node: Node) throws(PosixError) {
+        // The last commit may have taken effect after all, and its changes must not be sent twice.
         try self.settleCommit(of: node)
         if self.hasLease { return try self.commitPatch(node) }
+        // The file has no name any more, and a commit would bring the name back.
         guard !node.isUnlinked else { return }
         guard node.image?.isChanged ?? false else {
             if node.isDirty { try self.describe(node) }
             return
         }
-        // Another file has the name since: this one's contents have no place.
+        // Another file has taken the name, and these contents must not replace it.
         guard self.tree.isNamed(node) else { throw PosixError(ESTALE) }
         var condition = node.file.map { Condition.tag($0.tag) } ?? .absent
         for attempt in 0..<Self.mostAttempts {
             do throws(PosixError) {
                 return try self.commit(node, if: condition, mayCompact: attempt < Self.mostCompactions)
             } catch {
+                // These errors say that the file has changed or moved, so the attempt has certainly not taken effect.
                 guard [EEXIST, ESTALE, ENOENT].contains(error.code) else { throw error }
                 node.uncertainCommit = nil
                 condition = try self.rebase(node)
@@ -45,8 +49,9 @@ extension MountedSpace {
         throw PosixError(EBUSY)
     }
 
-    /// For a call that reports the outcome itself; with the node's lock. Sent again by a later sync, a truncation
-    /// that had failed would erase what others have written in between.
+    /// Commits for a call that reports the outcome itself; with the node's lock. If the commit fails, the call's change is taken
+    /// out of the image again. Otherwise a later sync would send a failed truncation, and erase what others have written since.
+    /// - Parameter draft: the node's draft from before the call's change.
     func commit(_ node: Node, orReturnTo draft: Node.Draft) throws(PosixError) {
         let base = node.file?.tag
         do throws(PosixError) { try self.commit(node) } catch {
@@ -54,14 +59,14 @@ extension MountedSpace {
             try? self.settleCommit(of: node)
             let wasApplied = node.file?.tag != base
             if wasApplied { return }
-            // What was discarded must not come back.
+            // A node that is clean has had its changes discarded, and the draft would bring them back.
             if node.isDirty { node.draft = draft }
             throw error
         }
     }
 
-    /// Finds out what became of a commit that ended with `EIO`; with the node's lock. Applied twice, it would undo
-    /// what others have written in between.
+    /// Finds out what became of a commit whose outcome is unknown; with the node's lock. If such a commit were simply sent
+    /// again, it could be applied twice, and undo what others have written in between.
     func settleCommit(of node: Node) throws(PosixError) {
         guard let tag = node.uncertainCommit, !node.isUnlinked else { return }
         var outcome = try self.space.store.resolve(tag)
@@ -73,6 +78,8 @@ extension MountedSpace {
         case .applied(let file):
             self.noteForeignChange(of: node, sizes: (node.size, file.size))
             self.finishCommit(of: node, as: file)
+        // Sending the patch again could apply it twice, so its data is reported as lost. Without a lease the next attempt
+        // names the version that it replaces, and is built again if that has changed.
         case .unknown where self.hasLease:
             self.discard(node, PosixError(EIO))
             throw PosixError(EIO)
@@ -102,16 +109,19 @@ extension MountedSpace {
                     : try self.space.store(bytes, to: key, condition, tag, metadata)
             }
         }
-        // Each small change leaves pieces behind: before they are too many the file is compacted.
-        var pieces = image.pieces.count * 2 + (image.hasObject ? Attributes.pieces(in: node.file?.metadata ?? []) : 0)
-        let isTooLong = image.pieces.count * (self.tree.key(of: node).count + 64) > Self.maxSourceBytes
-        if isTooLong || mayCompact && pieces > 64 + Int(image.size >> 18) {
+        // Each small change leaves pieces behind, so the file is compacted before they are too many.
+        let earlierPieces = image.hasObject ? Attributes.pieces(in: node.file?.metadata ?? []) : 0
+        var pieces = image.pieces.count * 2 + earlierPieces
+        let exceedsEntry = image.pieces.count * (self.tree.key(of: node).count + 64) > Self.maxSourceBytes
+        let isFragmented = pieces > 64 + Int(image.size >> 18)
+        if exceedsEntry || (mayCompact && isFragmented) {
             image = try self.compact(image, of: node)
             pieces = 1
         } else if image.written.count > Self.smallBytes {
             try self.store(image.written, of: node)
             image = node.image ?? image
         }
+        // The entry names the parts, so they have to be at the cluster before it.
         try self.settleTransfers(of: node)
         try self.take(node, pieces: pieces) { key, tag, metadata throws(PosixError) in
             try self.space.write(.several(try self.sources(of: image, node, key)), to: key, condition, tag, metadata)
@@ -128,8 +138,10 @@ extension MountedSpace {
                 self.tree.follow(node, to: key)
                 current = file
             } else {
-                // It was deleted or replaced. Contents that owe nothing to it replace its successor: the last close wins.
-                guard current != nil, node.image?.isSelfContained ?? false else { throw PosixError(ESTALE) }
+                // The file was deleted or replaced. Contents that need none of its bytes replace the file that has its name
+                // now, so the last close wins.
+                let isSelfContained = node.image?.isSelfContained ?? false
+                guard current != nil, isSelfContained else { throw PosixError(ESTALE) }
                 return .present
             }
         }
@@ -137,9 +149,12 @@ extension MountedSpace {
         node.image?.rebase(from: node.file?.size ?? 0, to: current.size)
         node.file = current
         self.notify(.contents(node: node.id))
-        return node.image?.truncatedTo == 0 ? .present : .tag(current.tag)
+        // After a truncation to nothing the contents depend on no version, so any version may be replaced.
+        let replacesAll = node.image?.truncatedTo == 0
+        return replacesAll ? .present : .tag(current.tag)
     }
 
+    /// The tag for the next commit. The commits of one opening form a series, of which a bucket keeps only one version.
     /// - Parameter series: the number by which mounts without inodes know the file.
     func nextTag(of node: Node, series: UInt64) -> EntityTag {
         var tag = Space.tag(series)
@@ -148,16 +163,17 @@ extension MountedSpace {
         return tag
     }
 
-    /// Takes over what the cluster makes of a write.
+    /// Carries out a write under a new tag, and takes over the file that the cluster makes of it.
     private func take(
         _ node: Node, pieces: Int,
         _ write: (_ key: [UInt8], EntityTag, _ metadata: [UInt8]) throws(PosixError) -> FileDescription
     ) throws(PosixError) {
         let metadata = node.attributes.written(into: node.file?.metadata ?? [], newPieces: pieces)
         let tag = self.nextTag(of: node, series: node.number)
+        // This is noted first, because a write that throws may have taken effect.
         node.uncertainCommit = tag
         let file = try write(self.tree.key(of: node), tag, metadata)
-        // The kernel has what was written through it.
+        // The kernel has what was written through it, so `finishCommit` may count its pages as those of the new version.
         node.cachedVersion = node.file?.number ?? 0
         self.finishCommit(of: node, as: file)
     }
@@ -181,12 +197,12 @@ extension MountedSpace {
         return whole
     }
 
-    /// What the file is made of, for the cluster.
+    /// The image as a list of sources, from which the cluster puts the new file together.
     private func sources(of image: FileImage, _ node: Node, _ key: [UInt8]) throws(PosixError) -> [ContentSource] {
         let address = InodeAddress(node.number, key: key)
         var sources: [ContentSource] = []
         var zeros: FileImage.Part?
-        /// That the last source goes on to the end of.
+        // The part up to whose end the last source reaches.
         var ended: FileImage.Part?
         for piece in image.pieces {
             let before = ended
@@ -211,7 +227,7 @@ extension MountedSpace {
                     sources.append(.bytes(image.bytes(of: piece)))
                     continue
                 }
-                // Kept once, named as often as it takes.
+                // One part of zeros is stored, and named as often as it takes.
                 if zeros == nil { zeros = try self.zeros(of: node) }
                 guard let part = zeros else { continue }
                 for start in stride(from: 0, to: piece.length, by: Int(part.length)) {

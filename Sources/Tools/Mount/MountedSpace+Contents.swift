@@ -33,6 +33,7 @@ extension MountedSpace {
         let draft = node.draft
         self.noteForeignChange(of: node, sizes: (node.size, 0), origin: id)
         node.image?.truncate(to: 0)
+        // Without a lease, the truncation waits for the next commit.
         guard self.hasLease else { return }
         try self.commit(node, orReturnTo: draft)
         node.lastTag = node.file?.tag
@@ -176,7 +177,8 @@ extension MountedSpace {
             isOpen = true
             entry.attr = node.lock.withLock { self.attr(node) }
             if !self.adjust(&entry.attr, for: entry.nodeid, isEntry: true) {
-                (entry.attr_valid, entry.attr_valid_nsec) = (0, 0)
+                entry.attr_valid = 0
+                entry.attr_valid_nsec = 0
             }
             return (entry, opened)
         } catch {
@@ -185,7 +187,8 @@ extension MountedSpace {
         }
     }
 
-    /// A descriptor is closed.
+    /// A descriptor is closed, which ends its owner's locks on the file. A reader that has no exclusive lock is not told of
+    /// the failures of other descriptors' writes.
     func flush(_ node: Node, _ handle: UInt64, by owner: FileLock.Owner) throws(PosixError) {
         if try self.handles.file(handle).isWriter { return try self.sync(node, handle, unlocking: [owner]) }
         guard self.keeper.lease.owners(of: node.number).contains(owner) else { return }
@@ -193,7 +196,8 @@ extension MountedSpace {
         try self.sync(node, handle, unlocking: [owner])
     }
 
-    /// Returns once the cluster has all that was written.
+    /// Returns once the cluster has all that was written. It fails if data was discarded or refused since the descriptor was
+    /// opened, even though the commit itself then finds nothing to do.
     func sync(_ node: Node, _ handle: UInt64, unlocking owners: [FileLock.Owner]) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: owners) }
         try self.checkNothingLost(of: node, since: handle)
@@ -205,11 +209,12 @@ extension MountedSpace {
         if (try? self.handles.file(handle))?.isSynchronous == true { try self.sync(node, handle, unlocking: []) }
     }
 
+    /// Throws if written data was discarded since the descriptor was opened. Its later writes may build on that data.
     func checkNothingLost(of node: Node, since handle: UInt64) throws(PosixError) {
         guard try self.handles.file(handle).losses == node.lock.withLock({ node.losses }) else { throw PosixError(EIO) }
     }
 
-    /// The last who has it open has closed it, or what it had mapped is gone.
+    /// The kernel has dropped a handle: its last descriptor is closed, and its last mapping is gone.
     func release(_ node: Node, _ id: UInt64, _ handle: UInt64) {
         let closed = try? self.handles.file(handle)
         let isWriter = closed?.isWriter ?? false
@@ -228,7 +233,7 @@ extension MountedSpace {
                 // After a failure the data stays for those who still have the file open.
                 try? self.close(node, unlocking: owners)
             }
-            // What was closed is a version, also while others have the file open.
+            // A writer's close ends the series of tags, so its contents are a version even while others have the file open.
             if isWriter { node.lastTag = nil }
             if isWriter, closed?.isDirect == true { node.directAppenders -= 1 }
             node.openCount -= 1
@@ -243,8 +248,8 @@ extension MountedSpace {
         }
     }
 
-    /// Who wrote by a mapping hears of a failure from `msync`; a close has told all others.
-    /// With the node's lock.
+    /// Commits at the last release, and discards what cannot be committed; with the node's lock. No error can be returned any
+    /// more. A program that wrote through a mapping hears of it from `msync`, and all others have heard of it from `close`.
     func finish(_ node: Node, unlocking owners: [FileLock.Owner]) {
         do throws(PosixError) { try self.close(node, unlocking: owners) } catch { self.discard(node, error) }
     }
@@ -376,8 +381,9 @@ extension MountedSpace {
     // MARK: Writing
 
     /// - Parameters:
-    ///   - place: nil: the end.
-    ///   - expected: where the kernel has it.
+    ///   - place: the offset, or nil to append.
+    ///   - expected: the offset at which the kernel believes the bytes to be. For an append, the file may end elsewhere.
+    ///   - syncs: the write is committed before the call returns, and is taken back if that fails.
     func write(
         _ node: Node, _ id: UInt64, _ place: UInt64?, expected: UInt64, syncs: Bool, _ bytes: UnsafeRawBufferPointer
     ) throws(PosixError) {
@@ -389,7 +395,9 @@ extension MountedSpace {
             let old = node.size
             let draft: Node.Draft? = syncs ? node.draft : nil
             if place == nil { node.image?.append(bytes) } else { node.image?.write(bytes, at: offset) }
-            self.noteForeignChange(of: node, sizes: (old, node.size), origin: offset == expected ? id : nil)
+            // If the bytes have landed elsewhere than the kernel believes, this inode's own pages are stale too.
+            let origin = offset == expected ? id : nil
+            self.noteForeignChange(of: node, sizes: (old, node.size), origin: origin)
             self.kernel.with { $0.noteWritten(offset..<offset + UInt64(bytes.count), of: node, through: id) }
             node.seenPages[id]?.note(bytes, at: offset, fileSize: node.size, changes: node.foreignChanges)
             if offset % 4096 != 0 { node.hasTornPages = true }
@@ -404,7 +412,10 @@ extension MountedSpace {
     static let maxSize = FilePatch.maxFileBytes
 
     func allocate(_ node: Node, _ id: UInt64, _ offset: UInt64, _ length: UInt64, _ mode: UInt32) throws(PosixError) {
-        let (keepsSize, punches, zeros) = (UInt32(1), UInt32(2), UInt32(16))
+        // `FALLOC_FL_KEEP_SIZE`, `FALLOC_FL_PUNCH_HOLE` and `FALLOC_FL_ZERO_RANGE`.
+        let keepsSize: UInt32 = 1
+        let punches: UInt32 = 2
+        let zeros: UInt32 = 16
         guard mode & ~(keepsSize | punches | zeros) == 0 else { throw PosixError(EOPNOTSUPP) }
         guard length <= Self.maxSize, offset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try node.lock.withLock { () throws(PosixError) in
@@ -421,16 +432,18 @@ extension MountedSpace {
         }
     }
 
-    /// Within the space nothing is read or written: the copy names what is there. `cp` asks for it. That takes an
-    /// upload and three entries more, so a little is copied by value.
+    /// `copy_file_range`, which `cp` uses. The copy names the bytes that the cluster has already, so none are read or written.
+    /// That takes an upload and three more entries, so a small range is copied by value.
     func copy(
         _ source: Node, _ offset: UInt64, to node: Node, _ id: UInt64, _ newOffset: UInt64, _ length: UInt64
     ) throws(PosixError) -> fuse_write_out {
-        // The kernel copies by itself then.
+        // After `EOPNOTSUPP` the kernel copies by itself, with reads and writes.
         guard source !== node else { throw PosixError(EOPNOTSUPP) }
+        // Two copies in opposite directions would deadlock if they did not lock in one order.
         let locked = [source, node].sorted { $0.id < $1.id }
         for each in locked { each.lock.lock() }
         defer { for each in locked { each.lock.unlock() } }
+        // The cluster can copy only what it has.
         guard let image = source.image, !image.isChanged, !source.isUnlinked, let file = source.file, node.image != nil
         else { throw PosixError(EOPNOTSUPP) }
         guard offset < file.size else { return fuse_write_out() }
@@ -463,7 +476,7 @@ extension MountedSpace {
         }
     }
 
-    /// Room for bytes that have no name yet.
+    /// Numbers a part for bytes that belong to no file yet. It begins an upload if there is none, or the last one is full.
     func nextPart(of node: Node, length: Int) throws(PosixError) -> FileImage.Part {
         if node.uploads.isEmpty || node.lastPart == FilesMachine.maxPartNumber {
             node.uploads.append(try self.space.beginUpload())
@@ -474,7 +487,7 @@ extension MountedSpace {
             upload: node.uploads[node.uploads.count - 1], number: node.lastPart, length: UInt64(length))
     }
 
-    /// As many parts of a file are on their way at the same time.
+    /// At most so many parts of one file are on their way at the same time, which bounds its memory.
     private static let mostTransfers = 3
 
     /// Sends on what waits in memory, while the program goes on.
@@ -489,7 +502,8 @@ extension MountedSpace {
         node.image?.writtenBecame(part)
     }
 
-    /// Waits for the oldest. What did not arrive is sent again, and kept until it has.
+    /// Waits for the oldest transfers, until only `count` are left. A part that did not arrive is sent again. If that fails
+    /// too, it stays in the list, because the list has the only copy of its bytes.
     func settleTransfers(of node: Node, leaving count: Int = 0) throws(PosixError) {
         while node.transfers.count > count {
             let (part, bytes, outcome) = node.transfers[0]
@@ -508,7 +522,7 @@ extension MountedSpace {
         node.lastPart = 0
     }
 
-    /// Gives up what could not be committed.
+    /// Gives up what could not be committed. Counting the loss makes the descriptors that are open now fail.
     func discard(_ node: Node, _ error: PosixError) {
         if node.image?.isChanged == true {
             let reason = error == LeaseKeeper.ended ? "the lease has ended" : String(cString: strerror(error.code))
@@ -516,6 +530,7 @@ extension MountedSpace {
             node.losses += 1
             self.noteForeignChange(of: node, sizes: (node.size, node.file?.size ?? 0))
         }
+        // A commit that is still under way must not take effect later, so the keeper settles it.
         if let tag = node.uncertainCommit { self.keeper.leave(.commit(tag)) }
         self.forgetChanges(of: node)
     }

@@ -54,7 +54,7 @@ extension MountedSpace {
     }
 
     private func attempt(_ lock: FileLock, on node: Node, by handle: UInt64) throws(PosixError) -> Bool {
-        // The request may turn an exclusive lock into a shared one.
+        // The request may turn an exclusive lock into a shared one. Others can then read, so they must find what was written.
         try self.commit(node)
         node.lockHandles[lock.owner] = handle
         let addsToOthers = !lock.owner.isFlock && self.keeper.lease.owners(of: node.number).contains(lock.owner)
@@ -72,10 +72,11 @@ extension MountedSpace {
 
     /// Gives back a lock that was just granted, if another machine uses the file as shared memory or may do so.
     private func isRefused(_ lock: FileLock, on node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
+        // This is nil if the cluster could not be asked. The lock is given back then too.
         let isAdmitted = try? self.admitLock(on: node, file)
-        guard isAdmitted != true else { return false }
+        if isAdmitted == true { return false }
         try self.keeper.unlock(FileLock(lock.owner, .unlocked, lock.range), on: node.number)
-        guard isAdmitted != nil else { throw PosixError(EIO) }
+        if isAdmitted == nil { throw PosixError(EIO) }
         self.report("cannot lock \(self.path(of: node)): another machine uses it as shared memory")
         return true
     }
@@ -93,6 +94,8 @@ extension MountedSpace {
         }
     }
 
+    /// Commits, and then gives the lock up. If the commit fails, the lock stays, so that nobody else works on the file without
+    /// that data. Only a lock whose lease has ended is given up all the same, because it is lost already.
     func unlock(_ range: FileLock, on node: Node) throws(PosixError) {
         try node.lock.withLock { () throws(PosixError) in
             do throws(PosixError) { try self.commit(node) } catch {
@@ -103,14 +106,15 @@ extension MountedSpace {
         }
     }
 
-    /// What others have written is no concern of a reader, whose shared locks protect no write; with the node's lock.
+    /// Ends a reader's locks without telling it of a failed commit; with the node's lock. Its shared locks protect no write, so
+    /// what other descriptors have written is not discarded for its sake.
     ///
     /// - Returns: false, and does nothing, if a lock is exclusive or was lost.
     func closeReader(of node: Node, unlocking owners: [FileLock.Owner]) -> Bool {
         let lease = self.keeper.lease
         let holders = owners.filter(lease.owners(of: node.number).contains)
-        guard holders.isEmpty || !lease.hasLostLocks && node.exclusiveOwners.isDisjoint(with: holders) else {
-            return false
+        if !holders.isEmpty {
+            guard !lease.hasLostLocks, node.exclusiveOwners.isDisjoint(with: holders) else { return false }
         }
         node.forgetLocks(of: owners)
         if !holders.isEmpty { try? self.commit(node) }
@@ -122,7 +126,8 @@ extension MountedSpace {
         return true
     }
 
-    /// A close ends locks even if it fails; with the node's lock. What could not be committed under them is discarded.
+    /// Commits, and ends the owners' locks; with the node's lock. A close ends locks even if it fails. What could not be
+    /// committed under them is then discarded, because a later commit would overwrite the work of the locks' next holder.
     func close(_ node: Node, unlocking owners: [FileLock.Owner]) throws(PosixError) {
         node.forgetLocks(of: owners)
         let holders = owners.filter(self.keeper.lease.owners(of: node.number).contains)

@@ -4,7 +4,8 @@ import Locking
 
 /// Writable mappings of a file for which the kernel has several inodes, each with pages of its own.
 extension MountedSpace {
-    /// Takes a mapping's pages, except for their `UnseenWrites`.
+    /// Takes the pages that the kernel writes back from a mapping. The bytes that were written through another inode since
+    /// the kernel read those pages are left out, because the pages would undo them (`UnseenWrites`).
     func writeBack(_ node: Node, _ id: UInt64, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(PosixError) {
         guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
         let range = offset..<offset + UInt64(bytes.count)
@@ -18,7 +19,8 @@ extension MountedSpace {
             try self.admitMappedWrite(to: node)
             try self.prepare(.write, of: node)
             let old = node.size
-            if seen == [range], self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
+            let lacksNoWrite = seen == [range]
+            if lacksNoWrite, self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
                 self.expectOriginals(in: range, of: node, id)
                 node.image?.write(bytes, at: offset)
             } else {
@@ -76,7 +78,8 @@ extension MountedSpace {
         guard Int32(bitPattern: flags) & (O_ACCMODE | O_TRUNC) == O_RDWR else {
             return self.refreshingPages(of: node, id, then: .value(opened))
         }
-        let (reply, handle) = (FuseReply.value(opened), opened.fh)
+        let reply = FuseReply.value(opened)
+        let handle = opened.fh
         return self.settlingMappings(of: node, beside: id) {
             let others = self.kernel.with { inodes in inodes.writers(of: node, beside: id).compactMap { inodes[$0] } }
             guard others.contains(where: { $0.isMapped && $0.size.isRight }) else {

@@ -6,7 +6,7 @@ extension MountedSpace {
     /// With the node's lock.
     func commitPatch(_ node: Node) throws(PosixError) {
         guard node.isDirty else { return }
-        // A full bucket would refuse the parts that a truncation has just cut off.
+        // An image that names no part does not wait for any. A full bucket would refuse those that a truncation has cut off.
         if node.image?.hasParts == true { try self.settleTransfers(of: node) }
         guard node.replacedPages.isEmpty else { return try self.commitReplacedPages(of: node) }
         try self.sendPatch(of: node, ifVersion: nil)
@@ -25,25 +25,35 @@ extension MountedSpace {
         }
         patch.lines = node.attributes.lines(of: node.newFields)
         if self.hasClaim(on: node) { patch.lines.append(SharedMapping.mark) }
-        let fence = patch.tag == nil ? nil : node.fence
+        // Contents are committed under the lease whose locks they were written under. Other patches take the present one.
+        let changesContents = patch.tag != nil
+        let fence = changesContents ? node.fence : nil
         let reply: FilesReply
         do throws(PosixError) {
             reply = try self.keeper.send(.patch(patch), under: fence, data: node.image?.written ?? [])
         } catch {
             if !error.isUncertain { node.uncertainCommit = nil }
-            if error == LeaseKeeper.ended || error.code == ESTALE && patch.tag != nil { self.discard(node, error) }
+            // If the lease has ended, another mount may have the lock by now. If the patch names something that is gone,
+            // no later attempt can succeed. After any other error the data stays for the next sync.
+            let isStale = error.code == ESTALE && changesContents
+            if error == LeaseKeeper.ended || isStale { self.discard(node, error) }
             throw error
         }
         guard case .inode(.patched(let file, let previous, let crowded)) = reply else { throw PosixError(EIO) }
+        // The log has applied the patch to another version than this mount knew, so the kernel's pages lack those changes.
         if previous != node.file?.tag { self.noteForeignChange(of: node, sizes: (node.size, file.size)) }
         self.finishCommit(of: node, as: file)
-        if patch.tag != nil { self.checksums.add(node, at: self.clock.uptime()) }
+        if changesContents { self.checksums.add(node, at: self.clock.uptime()) }
+        // The commit has succeeded, whatever becomes of the compaction.
         if let crowded { try? self.compact(window: crowded, of: node, file) }
     }
 
+    /// Puts only what was changed here into the patch, so that other mounts' writes to the rest of the file stay.
     private func fill(_ patch: inout FilePatch, from image: FileImage, objectSize: UInt64) {
+        // A write takes its bytes from the request's data, followed by the patch's sources.
         var supplied = UInt64(image.written.count)
         for piece in image.pieces {
+            // Appended bytes get their offset from the log.
             let offset = image.appended == nil ? piece.start : nil
             switch piece.source {
             case .object, .hole: continue
@@ -58,9 +68,9 @@ extension MountedSpace {
             supplied += piece.length
         }
         patch.truncation = image.truncatedTo
-        if image.appended == nil, image.size != objectSize || image.truncatedTo != nil {
-            patch.minimumSize = image.size
-        }
+        // A size is named only if it was changed here. Otherwise the patch would undo another mount's truncation.
+        let isResized = image.size != objectSize || image.truncatedTo != nil
+        if image.appended == nil, isResized { patch.minimumSize = image.size }
     }
 
     /// Rewrites a window as one extent, unless the file changes in between.
@@ -80,12 +90,17 @@ extension MountedSpace {
     func prepare(_ change: FileImage.Change, of node: Node) throws(PosixError) {
         try self.settleCommit(of: node)
         if self.hasLease {
-            let isCrowded = node.image?.pieces.count ?? 0 > FilePatch.maxWrites / 2
+            // The changes so far are committed first if one patch could not hold this one too.
+            let pieceCount = node.image?.pieces.count ?? 0
+            let isCrowded = pieceCount > FilePatch.maxWrites / 2
             if isCrowded || node.image?.canAdd(change) == false { try self.commit(node) }
             let lease = self.keeper.lease
+            // A lock often protects other files too, so one lost lock stops all of this mount's writes.
             if lease.hasLostLocks { throw LeaseKeeper.ended }
+            // Uncommitted data keeps the first lease that it was written under. A later lease must not commit it, because
+            // another mount may have had the lock in between.
             if !node.isDirty { node.fence = nil }
-            if lease.fence != MountLease.unfenced { node.fence = node.fence ?? lease.fence }
+            if node.fence == nil, lease.fence != MountLease.unfenced { node.fence = lease.fence }
         }
         switch change {
         case .append, .write: try self.storeIfMuchIsWritten(of: node)

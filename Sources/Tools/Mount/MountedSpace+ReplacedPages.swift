@@ -59,12 +59,14 @@ extension MountedSpace {
                 return try self.sendPatch(of: node, ifVersion: isConditional ? node.file?.number : nil)
             } catch {
                 guard error.code == EEXIST || error.code == ESTALE, node.isDirty else { throw error }
+                // Another client has changed the file since the comparison, so the pages are compared again.
                 try self.refresh(node)
             }
         }
         throw PosixError(EIO)
     }
 
+    /// Takes pages out of the image. Counting the refusal makes the next sync of each open descriptor fail.
     private func refuse(pagesAt starts: [UInt64], of node: Node) {
         guard !starts.isEmpty else { return }
         for start in starts {
@@ -80,6 +82,7 @@ extension MountedSpace {
     private func contestedPages(of node: Node, counting comparedBytes: inout UInt64) throws(PosixError) -> [UInt64] {
         let changes = UInt32(truncatingIfNeeded: node.foreignChanges)
         var doubtful = RangeSet<UInt64>()
+        // A page needs no comparison if no foreign change has been noted since its checksum was taken.
         for (start, page) in node.replacedPages where page.original.changes != changes {
             doubtful.insert(contentsOf: start..<start + page.length)
         }

@@ -13,9 +13,13 @@ extension MountedSpace {
     /// Admits a page from a mapping, or throws; with the node's lock.
     func admitMappedWrite(to node: Node) throws(PosixError) {
         let lease = self.keeper.lease
-        guard lease.keepsLocks == true, !lease.owners(of: node.number).isEmpty, !self.hasClaim(on: node) else { return }
+        // Programs that take no lock claim nothing, because many fill separate pages of one file from several machines.
+        guard lease.keepsLocks == true, !lease.owners(of: node.number).isEmpty else { return }
+        guard !self.hasClaim(on: node) else { return }
+        // An exclusive lock keeps other machines out by itself, unless it is about to be given up (`probingMappings`).
         let isProtected = lease.exclusiveOwners(of: node.number).contains { !node.mapping.probedOwners.contains($0) }
-        guard !isProtected, try !self.claim(node) else { return }
+        if isProtected { return }
+        if try self.claim(node) { return }
         self.report(
             "changes to a mapping of \(self.path(of: node)) are refused: another machine uses it as shared memory")
         throw PosixError(EIO)

@@ -46,11 +46,28 @@ package enum FuseNotice: Hashable, Sendable {
     case surplus([Name])
 }
 
-/// A space of files as the kernel's FUSE protocol wants a file system: one call a request, by any number of threads. It knows
-/// neither the device nor the network.
+/// A space of files as the kernel's FUSE protocol wants a file system: one call for each request, from any number of threads.
+/// It knows neither the device nor the network, and is the place to begin reading this module.
 ///
-/// Close-to-open: an open asks the cluster what the file is, a close returns once the cluster has it. In between a file is a
-/// `FileImage`, and all who have it open in this mount share it.
+/// ## Model
+///
+/// Consistency is close-to-open: an open asks the cluster what the file is, and a close returns once the cluster has it
+/// (docs/decisions/0029-mount.md). In between, the file is a `FileImage`, which all who have it open in this mount share. A
+/// write changes only the image. A *commit* gives the image's changes to the cluster, at a sync, a close, a change of locks,
+/// or after a few seconds.
+///
+/// With a lease, a commit is a patch that the log applies to whatever the file holds by then (`MountedSpace+Patches`). Without
+/// one, the mount builds the new file itself, and names the version that it replaces (`MountedSpace+Commit`).
+///
+/// ## Invariants of writes
+///
+/// - A commit is one entry of the log, so other clients see all of it or nothing.
+/// - No commit is applied twice. If its outcome is unknown, the image takes no further change until `settleCommit` knows it.
+/// - A refused write leaves nothing in the image, because `prepare` first does all that can fail.
+/// - Data that was written under an exclusive lock is committed before the lock is given up, and only under that lock's
+///   lease (`Node.fence`). Otherwise it is discarded.
+/// - Data is not discarded silently. The descriptors that were open then fail every later write and sync (`Node.losses`).
+/// - The image changes only under the node's lock, which is held throughout a commit.
 package final class MountedSpace: Sendable {
     let space: Space
     let options: MountOptions

@@ -43,6 +43,7 @@ final class Node: @unchecked Sendable {
     var losses = 0
     /// How often pages of a mapping were refused. Descriptors from before that can go on writing, but their syncs fail.
     var refusals = 0
+    /// For how many rounds of `writeBack` it has been dirty.
     var dirtyRounds = 0
     /// The descriptor through which each owner last asked for a lock.
     var lockHandles: [FileLock.Owner: UInt64] = [:]
@@ -89,11 +90,15 @@ final class Node: @unchecked Sendable {
         self.attributes = attributes
     }
 
+    /// The uncommitted changes, which a call saves so that it can take its own change back.
     typealias Draft = (image: FileImage?, newFields: Set<Attributes.Field>)
 
     var draft: Draft {
-        get { (self.image, self.newFields) }
-        set { (self.image, self.newFields) = newValue }
+        get { (image: self.image, newFields: self.newFields) }
+        set {
+            self.image = newValue.image
+            self.newFields = newValue.newFields
+        }
     }
 
     var isDirty: Bool { self.image?.isChanged == true || !self.newFields.isEmpty || self.uncertainCommit != nil }

@@ -95,13 +95,15 @@ package final class NodeStore: MountStore {
 
     // MARK: The session
 
+    /// A write carries a ticket of the mount's session, so the cluster applies it once, however many nodes it is sent to.
     package func carryOut(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {
         guard request.isWrite else { return try self.send(request, contents) }
         for _ in 0..<3 {
             guard let ticket = try self.ticket() else { return try self.send(request, contents) }
-            let (reply, isRepeated): (FilesReply, Bool)
+            let reply: FilesReply
+            let isRepeated: Bool
             do throws(PosixError) { (reply, isRepeated) = try self.send(.numbered(ticket, request), contents) } catch {
                 if error.isUncertain {
                     self.abandon(ticket, of: request)
@@ -113,15 +115,16 @@ package final class NodeStore: MountStore {
             self.state.withLock { $0.session?.end(ticket) }
             guard reply == .noSession else { return (reply, false) }
             self.state.withLock { if $0.session?.id == ticket.session { $0.session = nil } }
-            // The session's replies are gone, so an earlier attempt may or may not have taken effect.
+            // The session's replies are gone, so an earlier attempt may or may not have taken effect. Only a request that
+            // was sent once can safely be sent again in a new session.
             if isRepeated { break }
         }
         self.complain("the mount's session ended during a change, which may or may not have taken effect")
         throw PosixError(EIO)
     }
 
-    /// The state keeps the reply to a conditional write until `resolve` asks for it. The next commit of the file does
-    /// that first, so the write cannot land after it.
+    /// Gives up on a write whose outcome is unknown. A conditional write keeps its ticket, so that the cluster keeps its reply
+    /// until `resolve` asks for it. The file's next commit resolves it first, so the write cannot land after that commit.
     private func abandon(_ ticket: MountTicket, of request: MountRequest) {
         self.state.withLock { state in
             guard let tag = request.conditionalWrite else {
@@ -140,7 +143,8 @@ package final class NodeStore: MountStore {
         guard let ticket = self.state.withLock({ $0.unresolved.first { $0.tag == tag }?.ticket }) else {
             return .unknown
         }
-        // A change that does nothing, under the write's number: the reply is that of whichever was applied first.
+        // This sends a change that does nothing, under the write's ticket. If the write was applied, its reply comes back. If
+        // not, the ticket is used up now, and the write can no longer take effect.
         let reply = try self.send(.numbered(ticket, .send(.abortUpload(0, key: []))), []).reply
         self.state.withLock { state in
             state.unresolved.removeAll { $0.tag == tag }
@@ -186,6 +190,8 @@ package final class NodeStore: MountStore {
         case refused(PosixError, String)
     }
 
+    /// Sends a request to one node after another, until one answers or the patience ends.
+    /// - Returns: the reply, and whether an earlier attempt may have reached the cluster too.
     private func send(
         _ request: MountRequest, _ contents: [UInt8]
     ) throws(PosixError) -> (reply: FilesReply, isRepeated: Bool) {

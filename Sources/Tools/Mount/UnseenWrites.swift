@@ -22,7 +22,7 @@ struct UnseenWrites {
         self.blurIfFull()
     }
 
-    /// Nil if they are no longer known.
+    /// The parts of the range in which this inode's pages lack no write. Nil if that is no longer known.
     func seenParts(of range: Range<UInt64>) -> [Range<UInt64>]? {
         guard !self.blurred.ranges.contains(where: { $0.overlaps(range) }) else { return nil }
         return Array(RangeSet(range).subtracting(self.exact).ranges)
