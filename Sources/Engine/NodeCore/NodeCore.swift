@@ -2,14 +2,32 @@ import Catalog
 package import Formats
 package import Replication
 
-/// A node without its I/O. It runs the turn and the path of a command itself, and leaves all else to its parts
-/// (docs/internals/architecture.md).
+/// A node without its I/O, and the place to begin reading this module (docs/internals/architecture.md).
 ///
-/// The shell calls inputs in any number and order, each with the present time, then `endTurn`, which moves everything on
-/// and fills `effects`; it carries those out and empties them. The core knows no clock, socket, file, thread or random
-/// source; the same inputs give the same effects, which is what the simulator rests on.
+/// ## Model
 ///
-/// Not Sendable: one owner, the core loop.
+/// The core works in *turns*. The shell calls `begin` with the present time, then inputs in any number and order, and then
+/// `endTurn`, which moves everything on and fills `effects`. The shell carries those out and empties them. The core knows no
+/// clock, socket, file, thread or random source, so the same inputs give the same effects. The simulator rests on that.
+///
+/// A node keeps a `Replica` and a state machine for each of its groups, and all groups share one journal. The system group's
+/// state is the catalog, which says what other groups there are. This class runs the turn and the path of a command: it admits,
+/// proposes, applies and reads. Everything else belongs to a *part* with its own state. A part calls only the parts that it was
+/// made with, and never this class.
+///
+/// ## Invariants
+///
+/// - A vote or an acknowledgement leaves the node only after the journal batch that it rests on is durable.
+/// - A state machine applies only committed entries, in the order of the log, and is never ahead of its log.
+/// - A command takes effect at most once, however often it is sent. It carries its node, run and sequence number, and each
+///   replica remembers which it has applied (docs/internals/fault-model.md, "Exactly once").
+/// - A read is answered only from a state that has reached an index that the leader has confirmed for it.
+/// - After a start, the node does not vote, stand or acknowledge until `DiskProof` has shown that its disk is no old copy.
+/// - A group is closed only when the catalog says so, and never because a catalog that is behind lacks it.
+///
+/// `checkInvariants` has the conditions that the simulator checks after every turn.
+///
+/// The class is not Sendable. It has one owner, the core loop.
 package final class NodeCore: CorePart {
     let journal: JournalBatcher
     package let book: IncidentBook

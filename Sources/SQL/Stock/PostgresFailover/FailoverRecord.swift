@@ -1,9 +1,33 @@
 package import AdminAPI
 package import Replication
 
-/// All that the nodes agree on about one space of kind `postgres`. Decision 0045 has the rules that the comments cite.
+/// All that the nodes agree on about one space of kind `postgres`, and the place to begin reading this module.
 ///
-/// It is stored as JSON, so the names of its fields and cases are part of the format.
+/// ## Model
+///
+/// Each copy of such a space is a stock PostgreSQL server. Its data travels as WAL, and not through a log of ours. The space's
+/// group replicates only this record (`FailoverMachine`), which changes by `FailoverCommand`s. At each node a `Supervisor`
+/// compares the record with the local copy, and says what to do next. At the primary, `Primacy` says which replies may leave.
+/// The module does no I/O, so the same decisions run against the model in `PostgresSimulation`.
+///
+/// A term has at most one primary. It begins with *fencing*: the copies stop receiving WAL, and report where theirs ends, which
+/// makes them *witnesses*. One of them is promoted, and serves once a quorum has a record of the new term (`Phase`).
+///
+/// ## Invariants
+///
+/// The numbers are those of the rules in docs/decisions/0045-stock-postgresql.md, which the comments of this module cite.
+/// Decision 0053 adds the rules for damaged and hung copies.
+///
+/// 1. A primary is appointed only when so many members are fenced that the others cannot acknowledge for the old one.
+/// 2. The witness with the greatest timeline and position is promoted, so it has every commit that a quorum had.
+/// 3. A term's number is its timeline, so two histories never share a timeline.
+/// 4. Every server starts as a standby. Otherwise a crash could make a commit visible that only one disk has.
+/// 5. A reply waits until a quorum has the WAL that it may depend on. Under primary-backup, the quorum may lag by a limit.
+/// 6. A reply also waits until the group has confirmed the term, so a deposed primary returns no old value.
+/// 7. A quorum changes jointly: replies wait for both, and the new one is recorded once it has all earlier commits.
+/// 8. A copy that is being rebuilt is no witness. The last primary's own report suffices without any other.
+///
+/// The record is stored as JSON, so the names of its fields and cases are part of the format.
 package struct FailoverRecord: Codable, Equatable, Sendable {
     /// Each term goes through these in order, or ends early.
     package enum Phase: String, Codable, Sendable {
