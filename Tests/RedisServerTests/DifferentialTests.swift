@@ -26,7 +26,7 @@ private struct Comparison {
         return self.areEqual(name, request, Reply(reference), Reply(ours), queued: queued)
     }
 
-    /// The differences that docs/reference/redis.md lists, and that random requests come upon about once in 100,000.
+    /// The differences that docs/internals/edge-cases.md lists. Random requests come upon them about once in 100,000.
     private static func isDocumented(_ name: String, _ reference: Reply, _ ours: Reply) -> Bool {
         switch (name, reference, ours) {
         case ("zunion", .array(let reference), .array(let ours)), ("zinter", .array(let reference), .array(let ours)):

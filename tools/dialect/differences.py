@@ -1,4 +1,4 @@
-"""The silent differences that docs/reference/sql.md lists."""
+"""The silent differences that docs/reference/sql.md and docs/internals/edge-cases.md list."""
 
 import re
 
