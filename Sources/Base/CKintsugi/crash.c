@@ -15,6 +15,8 @@
 #include <time.h>
 #include <unistd.h>
 
+/// A signal handler cannot allocate, so its tables have fixed sizes. A note has proofs for up to `MAX_REPLICAS`
+/// replicas, as far as they fit. A replica without a proof needs an operator to skip a command that crashes it.
 enum { MAX_REPLICAS = 4096, MAX_CLIENTS = 16384, MAX_TASKS = 4096, MAX_FRAMES = 64, STACK_BYTES = 64 << 10 };
 
 /// Swift's runtime reads it from thread-local storage.

@@ -12,6 +12,8 @@ final class ClientWatch: ChannelInboundHandler, Sendable {
     private let since = Mutex<NIODeadline?>(nil)
     private let isLoggedIn = Atomic<Bool>(false)
 
+    /// The most that a client without a valid signature can make the node buffer. This also limits the headers of every
+    /// request, which come before the signature is checked. A connection that sends more is closed.
     static let maxBytesBeforeLogin = 64 << 10
 
     /// A request's head is read before its signature can be looked at.

@@ -155,6 +155,7 @@ struct Tags {
     }
 
     func check() throws(S3Error) {
+        // As in Amazon S3, an object has at most 10 tags. The limit also holds for the tags of a lifecycle rule.
         guard self.pairs.count <= 10 else {
             throw S3Error(.badRequest, "InvalidTag", "Object tags cannot be greater than 10.")
         }

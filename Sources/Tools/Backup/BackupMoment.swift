@@ -14,7 +14,8 @@ final class BackupMoment {
 
     /// Each takes one of a node's connections.
     private static let maxSessions = 64
-    /// For the checkpoints that are under way. No client waits meanwhile.
+    /// For how long a backup waits for the checkpoints that caches have under way. No client waits meanwhile. A cache
+    /// that takes longer is saved as of another moment, so that it does not hold up the other spaces.
     private static let patienceForCheckpoints = Nanoseconds.seconds(30)
     /// From the hold's beginning. It leaves time to release the hold before that ends by itself.
     private static let patienceForSessions = WriteHold.longest * 3 / 4

@@ -18,6 +18,8 @@ package final class ClusterClient {
         }
     }
 
+    /// For how long `retrying` repeats work whose node has failed, as in a restore. This outlasts a failover. Once the
+    /// time is over and three attempts have been made, the command fails.
     private static let patience: UInt64 = 20_000_000_000
     let host: any JobHost
     private var view: ClusterView

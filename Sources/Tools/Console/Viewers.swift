@@ -3,6 +3,7 @@ import NIOHTTP1
 
 /// The connections that receive server-sent events. They share each event's bytes.
 final class Viewers {
+    /// The most viewers of one node; a further one gets 503. With `maxUnsentBytes`, this bounds their buffers.
     static let limit = 100
     /// A viewer with more unsent bytes is dropped at the next event. Its browser reconnects.
     static let maxUnsentBytes = 256 << 10

@@ -83,6 +83,7 @@ package struct ArchiveTest {
             let arguments = ["backup", "verify", "-", "--replay", "--for-schedule", cluster]
             let child = try ChildProgram(
                 arguments, input: secrets, postgresPrograms: postgresPrograms, outputIn: Scratch.usualParent)
+            // The test fails after 20 hours, so that one which hangs has ended before the next day's test is due.
             let deadline = monotonicNow() + .seconds(20 * 3600)
             while child.isRunning, !isCancelled(), monotonicNow() < deadline { usleep(200_000) }
             guard !child.isRunning else { return "it did not end in time" }

@@ -9,6 +9,7 @@ import Replication
 
 /// Serves the spaces of a `ReplayPlan` on loopback, as they were. It fences nothing, and never writes to the archive.
 package final class TemporaryNode {
+    /// For how long the node may take to serve its spaces, before the command fails. The limit is generous, because
     /// PostgreSQL first replays its WAL.
     private static let startLimit = Nanoseconds.seconds(3600)
     /// What even an empty node takes on its disk.

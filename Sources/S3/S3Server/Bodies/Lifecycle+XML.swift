@@ -37,6 +37,7 @@ extension Lifecycle.Rule {
         }
         try rule.expect(once: ["ID", "Status", "Prefix", "Filter"] + Self.actions)
         self.id = try rule.leaf("ID")?.text ?? []
+        // Amazon S3 has the same limit.
         guard self.id.count <= 255 else { throw .invalidArgument("A rule's ID can have at most 255 bytes.") }
         guard let isEnabled = try rule.flag("Status", yes: "Enabled", no: "Disabled") else { throw .malformedXML }
         self.isEnabled = isEnabled

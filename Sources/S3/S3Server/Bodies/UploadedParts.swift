@@ -49,8 +49,8 @@ struct UploadedParts {
         return place.map { ($0.offset, $0.size, count) }
     }
 
-    /// Of each part, separated by commas, by the header's name; nil where a part has none. Whoever asks for the object has them read:
-    /// beyond a thousand they are left out.
+    /// Returns the parts' checksums under this header's name, separated by commas, or nil if a part has none. They are
+    /// read with every request for the object, so an object of more than 1,000 parts keeps only its whole checksum.
     func checksums(_ name: String) -> String? {
         guard self.parts.count <= 1000 else { return nil }
         let values = self.parts.compactMap { ObjectMetadata($0.metadata)[name] }

@@ -41,6 +41,7 @@ extension Exchange {
     }
 
     func putLifecycle(of bucket: Bucket) async throws {
+        // The document is parsed in memory, so one of more than 64 KiB is refused with 400.
         let lifecycle = try Lifecycle(try await self.document(limit: 64 << 10))
         try await self.configure(.lifecycle, lifecycle.encoded, of: bucket)
         try await self.answer(.ok)

@@ -43,7 +43,8 @@ struct BucketContents: SpaceContents {
             case .settings(let settings) = try bucket.call(.ask(.settings(prefix: [])))
         else { throw BucketClient.unexpectedReply }
         guard let snapshot = taken.first else { throw ClientError(description: "its snapshot is gone") }
-        // A reply holds no more.
+        // One reply holds at most 10,000 of the bucket's keys and other settings, so a full reply may lack some. The
+        // backup fails instead of losing them.
         guard settings.count < 10_000 else { throw BackupError("the bucket has too many keys: drop some") }
         try writer.write(record: Array("\(snapshot.number)".utf8))
         // What nodes say of their volumes is no property of the bucket.

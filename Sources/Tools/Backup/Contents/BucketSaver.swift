@@ -5,8 +5,11 @@ import Files
 /// Writes the files and directories of a snapshot. A file whose contents cannot be read is left out, and named.
 struct BucketSaver {
     private static let pieceBytes = 1 << 20
+    /// The most unreadable objects that a backup leaves out of one bucket. Each costs two failed reads, so with more of
+    /// them the backup gives up, and leaves out the whole bucket.
     private static let maxOmitted = 1000
-    /// For each of the two tries to read. Once a file has proved damaged, more are likely, and a failover is not.
+    /// The time for each of the two attempts to read an object, which is then left out. The first time allows for a
+    /// failover. Once an object has proved damaged, more damage is likelier than a failover, so the time is shorter.
     private static let patienceSeconds: (first: UInt64, later: UInt64) = (8, 2)
 
     private let snapshot: BucketClient

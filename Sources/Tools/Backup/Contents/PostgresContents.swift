@@ -93,7 +93,7 @@ extension ClusterClient {
             .escapedForTerminal()
     }
 
-    /// The first few.
+    /// Returns the first 20 by name, which keeps the restore's warning short. The other unlogged tables are empty too.
     private func unloggedTables(in space: String) throws -> [String] {
         try self.retrying {
             var names: [String] = []

@@ -4,7 +4,8 @@ import ByteText
 
 /// Where backups go, with the secrets that it takes to get there and to read them.
 package struct BackupTarget: Codable, Sendable {
-    /// For one object. A request to S3 includes its retries.
+    /// The time to read, write or delete one object, after which the backup or the command fails. Without a limit, a
+    /// hanging share would stop the schedule. S3 gets longer, because a request includes its retries.
     private static let callSeconds: (directory: UInt64, s3: UInt64) = (60, 600)
 
     /// An absolute path, or `s3://bucket/prefix`.
