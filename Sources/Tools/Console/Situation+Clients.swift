@@ -41,7 +41,8 @@ extension Situation {
         let holders = self.nodes.filter { $0.holds_address == true }.map(\.id)
         if holders.count > 1 {
             let remedy = Answer(
-                title: "Let VRRP pass between the hosts", detail: "It is IP protocol 112, sent by multicast.")
+                title: "Let VRRP pass between the hosts", detail: "It is IP protocol 112, sent by multicast.",
+                runbook: .floatingAddress)
             let names = holders.map { "\($0)" }.joined(separator: ", ")
             return [.init("nodes \(names): each holds \(address)", of: .address, remedy: remedy)]
         }
@@ -51,7 +52,7 @@ extension Situation {
         let remedy = Answer(
             title: "Check the service kintsugi-address on each host",
             detail: "Until a host takes the address, only the nodes' own addresses work.",
-            command: "journalctl --unit kintsugi-address")
+            command: "journalctl --unit kintsugi-address", runbook: .floatingAddress)
         return [.init("no node holds the floating address \(address)", of: .address, remedy: remedy)]
     }
 }

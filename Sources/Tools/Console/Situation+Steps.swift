@@ -14,7 +14,7 @@ extension Situation {
                     title: "Check the replicas",
                     detail:
                         "An election takes under a second. If this lasts, look at each replica's role. A space whose replicas are lost needs `kintsugi space recover`.",
-                    command: "kintsugi status"))
+                    command: "kintsugi status", runbook: .lostReplicas))
         }
         return steps
     }
@@ -53,7 +53,7 @@ extension Situation {
                 title: "If the other nodes serve, give node \(self.own.status.id) a new join file",
                 detail:
                     "Its disk is empty, and its seed may be from before a key rotation. Then run `kintsugi setup` with it.",
-                command: "kintsugi node add HOST --out FILE")
+                command: "kintsugi node add HOST --out FILE", runbook: .reinstallHost)
             steps.insert(rejoin, at: 0)
         }
         if steps.isEmpty, running.isEmpty, !self.lostDisks.isEmpty {
@@ -61,7 +61,7 @@ extension Situation {
                 Answer(
                     title: "Restore the data of \(named(self.lostDisks))",
                     detail: "If it is permanently lost, continue with what remains. This can lose acknowledged writes.",
-                    command: "kintsugi recover --help")
+                    command: "kintsugi recover --help", runbook: .lostMajority)
             ]
         }
         if !steps.isEmpty, !self.unserved.isEmpty {
@@ -72,7 +72,8 @@ extension Situation {
                 Answer(
                     title: "If the disks are permanently lost, recover",
                     detail: "Continue with the remaining data. This can lose acknowledged writes.",
-                    command: self.own.has_majority ? "kintsugi space recover --help" : "kintsugi recover --help"),
+                    command: self.own.has_majority ? "kintsugi space recover --help" : "kintsugi recover --help",
+                    runbook: self.own.has_majority ? .lostReplicas : .lostMajority),
             ]
         }
         return (running.isEmpty ? [] : [Self.checkNetwork(of: running)]) + steps
@@ -88,6 +89,7 @@ extension Situation {
     private static func checkNetwork(of nodes: [Int]) -> Answer {
         Answer(
             title: "Check the network of \(named(nodes))",
-            detail: "Nodes need the peer port, for TCP and UDP, and the port for file contents.")
+            detail: "Nodes need the peer port, for TCP and UDP, and the port for file contents.",
+            runbook: .troubleshooting)
     }
 }

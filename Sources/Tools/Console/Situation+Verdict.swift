@@ -54,7 +54,7 @@ extension Situation {
                 title: "Check the release and the join file of node \(lockout.node)",
                 detail:
                     "After a key rotation an empty disk needs a new join file. Give it to `kintsugi setup --seed` on that machine.",
-                command: "kintsugi node add \(lockout.node)=HOST:PORT --out FILE"))
+                command: "kintsugi node add \(lockout.node)=HOST:PORT --out FILE", runbook: .reinstallHost))
     }
 
     private var findingsOnStates: [Finding] {
@@ -123,25 +123,32 @@ extension Situation {
         let status = report.status
         let node = "node \(status.id)"
         var findings: [Finding] = []
-        func add(_ problem: String, _ title: String, _ detail: String, of topic: Verdict.Topic = .disks) {
-            findings.append(Finding(problem, of: topic, remedy: Answer(title: "\(title) \(node)", detail: detail)))
+        func add(
+            _ problem: String, _ title: String, _ detail: String, of topic: Verdict.Topic = .disks,
+            runbook: Runbook? = nil
+        ) {
+            let remedy = Answer(title: "\(title) \(node)", detail: detail, runbook: runbook)
+            findings.append(Finding(problem, of: topic, remedy: remedy))
         }
         if let advice = status.rolled_back {
-            add("the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).", of: .other)
+            add(
+                "the disk of \(node) is an older copy", "Resume", "It keeps its files: \(advice).", of: .other,
+                runbook: .diskSnapshots)
         }
         if report.hasDeadDisk {
             add(
                 "the disk of \(node) gives input/output errors", "Replace the disk of",
-                "Follow the runbook \"Replace a disk\" in docs/operating/cluster.md.")
+                "The node copies all data to a new disk.", runbook: .replaceDisk)
         } else if status.state == .sick {
             let adjectives: [DiskState?: String] = [.full: "full", .stuck: "stuck", .readOnly: "read-only"]
             add(
                 "the disk of \(node) is \(adjectives[status.disk] ?? "failing")", "Fix the disk of",
-                "The node resumes by itself.")
+                "The node resumes by itself.", runbook: status.disk == .full ? .fullDisk : nil)
         } else if let free = report.resources.disk_free_bytes, free < report.resources.disk_margin_bytes ?? 0 {
             add(
                 "the disk of \(node) has only \(size(free)) left", "Free disk space on",
-                "Its log needs the rest. It takes no new objects or copies, and its databases soon stop growing.")
+                "Its log needs the rest. It takes no new objects or copies, and its databases soon stop growing.",
+                runbook: .fullDisk)
         }
         if report.fails_snapshots == true {
             add(
@@ -162,7 +169,8 @@ extension Situation {
         if status.full == true {
             add(
                 "\(node) has reached max-memory", "Free memory on",
-                "Its largest space refuses writes that add data. Delete data, or raise max-memory.", of: .other)
+                "Its largest space refuses writes that add data. Delete data, or raise max-memory.", of: .other,
+                runbook: .quotas)
         }
         if let ahead = status.clock_ahead_ms {
             let offset = "\(duration(Double(ahead.magnitude))) \(ahead > 0 ? "ahead of" : "behind")"
@@ -171,12 +179,13 @@ extension Situation {
         if status.lacks_certificate == true {
             add(
                 "\(node) has no usable certificate", "Replace the certificate of", "Its log says what is wrong.",
-                of: .certificates)
+                of: .certificates, runbook: .certificates)
         }
         if let certificate = status.certificate, certificate.is_due {
             add(
                 "the certificate chain of \(node) is valid only until \(certificate.expires)",
-                "Renew the certificate of", "Check the authorities' certificates in its file too.", of: .certificates)
+                "Renew the certificate of", "Check the authorities' certificates in its file too.", of: .certificates,
+                runbook: .certificates)
         }
         return findings
     }
@@ -194,7 +203,8 @@ extension Situation {
                 : "Start the nodes that are down, or add memory. The replicas try again by themselves, or at once with this command."
             let remedy = Answer(
                 title: "Get \(command.space) past entry \(command.index)", detail: detail,
-                command: "kintsugi space retry \(command.space)")
+                command: "kintsugi space retry \(command.space)",
+                runbook: command.lacking_memory == nil ? .crashingWrite : .lackOfMemory)
             return Finding(problem, remedy: remedy)
         }
     }
@@ -208,7 +218,7 @@ extension Situation {
                 title: "See incident \(ban.incident)",
                 detail:
                     "The ban ends by itself within \(counted(ban.seconds_left / 60 + 1, "minute")). If the cause is gone, lift it.",
-                command: "kintsugi unban \(ban.incident)")
+                command: "kintsugi unban \(ban.incident)", runbook: .refusedRequest)
             return Finding(problem, remedy: remedy)
         }
     }
@@ -219,7 +229,7 @@ extension Situation {
             let remedy = Answer(
                 title: "If nothing else helps, skip that command",
                 detail: "It goes to the quarantine, although it may have been acknowledged.",
-                command: "kintsugi space skip \(command.space) --accept-loss")
+                command: "kintsugi space skip \(command.space) --accept-loss", runbook: .crashingWrite)
             return Finding("the replicas of \(command.space) cannot skip their command by themselves", remedy: remedy)
         }
     }
@@ -229,7 +239,7 @@ extension Situation {
         if self.lostChunks > 0 {
             let remedy = Answer(
                 title: "Restore damaged files", detail: "This command lists them.",
-                command: "kintsugi files check SPACE")
+                command: "kintsugi files check SPACE", runbook: .damagedFiles)
             findings.append(Finding("no node has \(counted(self.lostChunks, "chunk")) of files", remedy: remedy))
         }
         // All that is read from a dead disk looks corrupt.
@@ -240,7 +250,7 @@ extension Situation {
         if self.quarantined > 0 {
             let remedy = Answer(
                 title: "Review the quarantine", detail: "Replay or drop its writes.",
-                command: "kintsugi quarantine list")
+                command: "kintsugi quarantine list", runbook: .quarantine)
             findings.append(
                 Finding(
                     "the quarantine has \(counted(self.quarantined, "lost write"))", of: .quarantine, remedy: remedy))
@@ -270,7 +280,7 @@ extension Situation {
         if let limit = space.max_disk, let used = space.disk_bytes, used >= limit - limit / 20 {
             let remedy = Answer(
                 title: "Make room in \(space.name)", detail: "Delete data, or raise its limit.",
-                command: "kintsugi space alter \(space.name) --max-disk SIZE")
+                command: "kintsugi space alter \(space.name) --max-disk SIZE", runbook: .fullDisk)
             findings.append(
                 Finding("the space \(space.name) takes \(size(used)) of its max-disk of \(size(limit))", remedy: remedy)
             )
@@ -278,14 +288,14 @@ extension Situation {
             let remedy = Answer(
                 title: "Make room in \(space.name)",
                 detail: "Delete data, enlarge the disks" + (space.max_disk == nil ? "." : ", or raise its max-disk."),
-                command: "kintsugi space list")
+                command: "kintsugi space list", runbook: .fullDisk)
             findings.append(Finding("the space \(space.name) has no room for its clients' new data", remedy: remedy))
         }
         if let (used, quota, shard) = space.exhaustedQuota(by: self.reports) {
             let name = shard.map { "the shard \($0)" } ?? "the space \(space.name)"
             let remedy = Answer(
                 title: "Make room in \(space.name)", detail: "Delete data, or raise the quota.",
-                command: "kintsugi space alter \(space.name) --maxmemory SIZE")
+                command: "kintsugi space alter \(space.name) --maxmemory SIZE", runbook: .quotas)
             findings.append(Finding("\(name) uses \(size(used)) of its quota of \(size(quota))", remedy: remedy))
         }
         for shard in space.shards_behind ?? [] {
@@ -310,7 +320,7 @@ extension Situation {
             let remedy = Answer(
                 title: "Start the consumer of \(slot) anew",
                 detail: "Drop the slot, create it, and copy the data again.",
-                command: "pg_recvlogical --dbname URL --slot \(slot) --drop-slot")
+                command: "pg_recvlogical --dbname URL --slot \(slot) --drop-slot", runbook: .changeStreams)
             findings.append(Finding("the replication slot \(slot) of \(space.name) is lost", remedy: remedy))
         }
         return findings
@@ -320,7 +330,7 @@ extension Situation {
         guard let backups = self.own.backups else { return [] }
         let remedy = Answer(
             title: "Check the backups", detail: "This command shows the last attempt.",
-            command: "kintsugi backup status")
+            command: "kintsugi backup status", runbook: backups.is_fenced == true ? .lostSite : .schedule)
         if backups.is_fenced == true {
             return [Finding("another site has taken over, so no client is served", remedy: remedy)]
         }
