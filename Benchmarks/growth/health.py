@@ -13,6 +13,7 @@ from harness.nodes import NODES, Cluster, eventually
 QUIET_SHARE = 0.25
 QUIET_SECONDS = 2
 QUIET_TIMEOUT = 40
+REPLAYED_LAG_BYTES = 1_000_000
 
 
 def _describe_space(cluster: Cluster) -> Any:
@@ -49,6 +50,16 @@ def wait_until_whole(cluster: Cluster) -> None:
 def wait_for_checkpoints(cluster: Cluster) -> None:
     """An idle node paces a large checkpoint over minutes, so processor time does not show whether one runs."""
     eventually("checkpoints to end", lambda: not any(cluster.folder.glob("?/snapshots/*.part")), STEP_TIMEOUT)
+
+
+def wait_for_standbys(cluster: Cluster) -> None:
+    """PostgreSQL's standbys go on replaying for a while after the last write has been acknowledged."""
+
+    def have_replayed() -> bool:
+        copies = _describe_space(cluster).get("postgres", {}).get("copies", [])
+        return all(copy.get("replay_lag_bytes", 0) < REPLAYED_LAG_BYTES for copy in copies)
+
+    eventually("the standbys to replay", have_replayed, STEP_TIMEOUT)
 
 
 def wait_until_quiet(cluster: Cluster) -> None:

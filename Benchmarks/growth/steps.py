@@ -17,7 +17,7 @@ from harness.nodes import NODES, Failure
 NOTES = 20
 SMALL_WRITES = 200
 STATUS_CALLS = 15
-FAILOVERS = 3
+FAILOVERS = 7
 # A disk is replaced under 4 MB/s of writes.
 LOAD_BYTES = 200_000
 LOAD_PERIOD = 0.05
@@ -93,6 +93,7 @@ class Trial:
         return cost
 
     def _idle(self) -> Cost:
+        health.wait_for_standbys(self._cluster)
         health.wait_for_checkpoints(self._cluster)
         return measure(self._cluster, self._leader, lambda: time.sleep(self._idle_seconds))
 
