@@ -205,8 +205,9 @@ package final class Scrubber: Sendable {
             state.verified = state.verified.filter { live.contains($0.key) }
         }
         let rate = isUrgent ? Self.urgentRate : Self.rate(total, interval)
+        let oldestChecks = self.oldestChecks(of: targets.map(\.target))
         do {
-            for (target, bytes) in targets {
+            for (position, (target, bytes)) in targets.enumerated() {
                 let before = bootTime()
                 let done = self.progress.running?.checkedBytes ?? 0
                 try self.check(target, rate)
@@ -214,7 +215,8 @@ package final class Scrubber: Sendable {
                     // What was freed or grew meanwhile counts as it was listed.
                     state.progress.running?.checkedBytes = done + bytes
                     state.verified[target] = before
-                    self.noteOldest(&state, targets.map(\.target))
+                    // The targets before this one were checked after the pass began.
+                    if let oldestChecks { state.progress.oldestUnverified = min(began, oldestChecks[position + 1]) }
                 }
             }
         } catch {
@@ -230,14 +232,21 @@ package final class Scrubber: Sendable {
             pass.ended = bootTime()
             state.progress.running = nil
             state.progress.last = pass
-            self.noteOldest(&state, targets.map(\.target))
+            state.progress.oldestUnverified = began
         }
     }
 
-    private func noteOldest(_ state: inout State, _ targets: [Target]) {
-        // What this pass has not come to was checked by the one before, or is newer than its begin.
-        guard let floor = state.progress.last?.began else { return }
-        state.progress.oldestUnverified = targets.map { state.verified[$0] ?? floor }.min() ?? floor
+    /// For each position, the oldest check of the targets from there on. The position after the last target has `.max`.
+    /// The result is nil until a pass has come to its end.
+    private func oldestChecks(of targets: [Target]) -> [UInt64]? {
+        let (verified, lastPass) = self.state.withLock { ($0.verified, $0.progress.last) }
+        guard let lastPass else { return nil }
+        var oldest = [UInt64](repeating: .max, count: targets.count + 1)
+        for (position, target) in targets.enumerated().reversed() {
+            // A target that has never been checked was written after the last pass began.
+            oldest[position] = min(verified[target] ?? lastPass.began, oldest[position + 1])
+        }
+        return oldest
     }
 
     /// So that a pass is done within half an interval.
