@@ -80,6 +80,23 @@ struct TwoMachinesTests {
         #expect(try self.stored() == [1, 2])
     }
 
+    @Test func anotherMachinesWriteIsNotTakenForATruncationThatFailed() throws {
+        _ = try self.a.read()
+        try self.a.writeBack([1, 0])
+        try self.b.append([2])
+        try self.b.sync()
+        // The first attempt meets the other machine's write, and the second one fails.
+        self.store.beforeStore = { [store] in
+            store.beforeStore = { store.failure = PosixError(ENOSPC) }
+        }
+        #expect(throws: PosixError(ENOSPC)) { try self.a.kernel.resize(self.a.node, 1, handle: self.a.handle) }
+        self.store.failure = nil
+        try self.b.append([3])
+        try self.b.sync()
+        #expect(throws: PosixError.self) { try self.a.sync() }
+        #expect(try self.stored() == [0, 0, 2, 3])
+    }
+
     @Test func aProgramThatHasJustClosedTheFileIsWaitedFor() throws {
         for file in [self.a, self.b] { try file.lock(F_RDLCK) }
         try self.a.writeBack([1, 0])

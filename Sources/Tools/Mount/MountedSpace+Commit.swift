@@ -54,13 +54,20 @@ extension MountedSpace {
     /// - Parameter draft: the node's draft from before the call's change.
     func commit(_ node: Node, orReturnTo draft: Node.Draft) throws(PosixError) {
         let base = node.file?.tag
+        let earlierCommits = node.commits
         do throws(PosixError) { try self.commit(node) } catch {
             guard self.hasLease else { throw error }
             try? self.settleCommit(of: node)
-            let wasApplied = node.file?.tag != base
+            let wasApplied = node.commits != earlierCommits
             if wasApplied { return }
             // A node that is clean has had its changes discarded, and the draft would bring them back.
-            if node.isDirty { node.draft = draft }
+            guard node.isDirty else { throw error }
+            if node.file?.tag == base {
+                node.draft = draft
+            } else {
+                // The commit has met another client's version, and the draft may have pages that would overwrite it.
+                self.discard(node, error)
+            }
             throw error
         }
     }
@@ -93,6 +100,7 @@ extension MountedSpace {
     }
 
     func finishCommit(of node: Node, as file: FileDescription) {
+        node.commits += 1
         self.changed(node, to: file)
         self.forgetChanges(of: node)
         node.attributes = self.attributes(of: file, isDirectory: node.isDirectory)

@@ -43,6 +43,8 @@ final class Node: @unchecked Sendable {
     var losses = 0
     /// How often pages of a mapping were refused. Descriptors from before that can go on writing, but their syncs fail.
     var refusals = 0
+    /// How many of this mount's commits have been applied. A new tag does not show that, since other clients change it too.
+    var commits = 0
     /// For how many rounds of `writeBack` it has been dirty.
     var dirtyRounds = 0
     /// The descriptor through which each owner last asked for a lock.
