@@ -224,7 +224,7 @@ extension FileCopies {
                 .map { "\(self.with_copies[$0]) have \($0)" }
             text += "\(whole) of \(self.chunks) chunks have them, \(rest.joined(separator: ", "))"
         }
-        for node in self.away { text += "; node \(node) is away" }
+        for node in self.away { text += "; node \(node) is away, or is still listing its chunks" }
         for part in self.lost.prefix(20) {
             let place = part.snapshot.map { " in the snapshot \($0)" } ?? ""
             text +=
