@@ -77,6 +77,11 @@ package enum ArchiveRequest: Equatable, Sendable, ArchiveCodable {
     /// `SourceList`, which tells for each of these streams whether it was dropped.
     case sources(followed: [StreamID])
     /// `[StreamAnswer]`, for logs or for WAL but not both. `ofLeader`: only for the streams that the node leads.
+    ///
+    /// The uploader asks without `ofLeader` only after the leader has answered `.lacking`. If there was no answer, it
+    /// asks for the leader's again later. A leader that has restarted or received a snapshot can lack entries that a
+    /// follower still has. Taking them from there saves the chain from breaking, which would leave a gap in the
+    /// archive. It is safe because every replica gives only agreed entries.
     case stretches([StreamQuestion], ofLeader: Bool)
     /// `SnapshotLoan?`: nil while the snapshot is being taken.
     case borrow(GroupID, holding: LogIndex)

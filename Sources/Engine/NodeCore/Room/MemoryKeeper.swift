@@ -168,6 +168,10 @@ package final class MemoryKeeper: CorePart {
 
     /// Whether the process can hold the state. A log of a time when nothing was charged for what it makes, or of a machine
     /// with more memory, must not have the node killed at each start without a word.
+    ///
+    /// If this returns false, the caller stops applying commands or loading the snapshot, and the event makes the
+    /// process exit with a message that asks for more memory. The command is committed, so it is neither refused nor
+    /// skipped. Nothing is lost: the node applies it after a start with enough memory.
     func fits(_ machine: any StateMachine, of group: Group) -> Bool {
         let bytes = machine.usedMemory
         guard bytes > self.configuration.memoryCeiling else { return true }

@@ -23,9 +23,14 @@ struct Checkpointer {
     private(set) var blocksInFlight = 0
     /// Durable here, oldest first, and not yet known to be what a majority has: they do not count so far.
     private(set) var pending: [PendingSnapshot] = []
-    /// When the checkpoint of the first of them began, or of those before it that are gone.
+    /// When the wait for a confirmation began: at the checkpoint of the first snapshot since `pending` was last empty.
+    ///
+    /// After a timeout from here, `StateJudge` lets the newest snapshot count unconfirmed, so that silent replicas
+    /// cannot keep the log from being shortened. Neither a newer snapshot nor dropping the oldest moves this time.
+    /// Otherwise the timeout would never come under frequent checkpoints.
     private(set) var waitsSince = Instant(nanoseconds: 0)
-    /// The newest that counts: the journal names it.
+    /// The newest snapshot that counts. Its file is on the disk, but this is set as soon as the journal's record that
+    /// names it is queued. Until that record is on the disk too, a crash can restart from the snapshot at `namedIndex`.
     private(set) var durable: SnapshotMark?
     /// Of `durable`, and of what the log has made of it since. Before the first snapshot the state is made of nothing else.
     private(set) var standing = SnapshotStanding.confirmed
@@ -52,7 +57,9 @@ struct Checkpointer {
     var (isNextAwaited, isAwaited) = (false, false)
     /// A backup is about to pin the state, so a checkpoint that can wait does not begin before then.
     var reservedUntil = Instant(nanoseconds: 0)
-    /// The newest snapshot that the journal durably names, or 0.
+    /// The newest snapshot that the journal durably names, or 0. It is behind `durable` while that one's record is on
+    /// its way to the disk. Code that discards journal contents must go by this index, or a crash in between would
+    /// leave the older snapshot without the entries after it.
     private(set) var namedIndex: LogIndex = 0
     /// Snapshot files before this index are obsolete, except those that peers need.
     private(set) var obsoleteBelow: LogIndex = 0

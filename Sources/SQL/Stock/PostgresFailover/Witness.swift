@@ -3,6 +3,10 @@ import Replication
 /// What a fenced copy says besides where its WAL ends (rule 9).
 package struct Testimony: Codable, Equatable, Sendable {
     /// The server has run since it last had all commits. After a restart, a damaged tail would pass for the end of the WAL.
+    ///
+    /// If enough witnesses are continuous, one of them has each commit (`FailoverRecord.isVouchedFor`). Otherwise the
+    /// choice of a primary also waits for the copies in `recovering`. A wrong `true` could skip that wait: a copy with
+    /// a short WAL would be promoted and the others rewound to it, which loses acknowledged commits.
     package var isContinuous: Bool
     /// The copies that are up and still getting somewhere with their replay.
     package var recovering: [Int]
@@ -87,6 +91,9 @@ struct Witness: Sendable {
         return Set(record.holders + record.quorum.members).sorted().filter { node in
             guard node != self.me, record.nodes[node]?.abstainsIn != record.term else { return false }
             guard surroundings.available.contains(node) else {
+                // After a power cut all copies have restarted, and the nodes return at different moments. One that is
+                // still booting may have commits that the others' damaged tails lack. If they chose without it, it
+                // would be rewound, and those commits would be lost.
                 statement.replays[node] = nil
                 return isStartingUp
             }
