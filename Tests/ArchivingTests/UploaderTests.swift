@@ -35,6 +35,18 @@ import Testing
         #expect(self.uploader.store(at: 100_001)?.index?.chains == [])
     }
 
+    @Test mutating func aRenamedSpaceEndsUnderItsFormerNameAndBeginsAnew() {
+        var renamed = Source.space()
+        renamed.space = "carts.embedded"
+        self.uploader.follow(SourceList([renamed], dropped: []))
+        self.uploader.take(.start(at: 2), at: second(2))
+        // From a catalog that is behind.
+        self.uploader.follow(SourceList([.space()], dropped: []))
+        let chains = self.uploader.store(at: 2)?.index?.chains
+        #expect(chains?.map(\.source.space) == ["carts", "carts.embedded"])
+        #expect(chains?.map(\.state) == [.dropped, .open])
+    }
+
     @Test func anIdleClusterStoresOnlyHeartbeats() {
         #expect(self.uploader.batch(at: second(4)) == nil)
         #expect(self.uploader.batch(at: second(5))?.stretches == [])

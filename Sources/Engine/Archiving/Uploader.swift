@@ -68,6 +68,7 @@ package struct Uploader: Sendable {
         self.round += 1
         self.sources = Dictionary(sources.filter(isWanted).map { ($0.stream, $0) }) { first, _ in first }
         for source in sources where !source.skips.isEmpty { self.addSkips(of: source) }
+        for source in sources where self.isRenamed(source) { self.close(source.stream, as: .dropped) }
         let existing = Set(sources.map(\.stream))
         for stream in self.followed where self.sources[stream] == nil {
             if list.dropped.contains(stream) {
@@ -76,6 +77,15 @@ package struct Uploader: Sendable {
                 self.close(stream, as: .broken)
             }
         }
+    }
+
+    /// A conversion gives the old database another name. It is replaced under its former one, and begins anew under this.
+    /// A catalog that is behind still has the former name, which changes nothing.
+    private func isRenamed(_ source: Source) -> Bool {
+        guard let at = self.places[source.stream], self.index.chains[at].source.space != source.space else {
+            return false
+        }
+        return !self.index.chains.contains { $0.source.stream == source.stream && $0.source.space == source.space }
     }
 
     /// None is ever taken back: the catalog may be behind, or have forgotten an old one.

@@ -39,6 +39,16 @@ extension Runtime {
         self.awaitArchive(of: self.droppable(replaced)) { _ in self.change(.swap(staged: staged), answer) }
     }
 
+    /// The archive ends the old database's period under its name at the swap.
+    func convertOnceArchived(
+        _ staged: String, keptAs keptName: String, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
+        let replaced = self.core.spaces.filter { $0.isStaged && $0.name == staged }.map(\.lastingName)
+        self.awaitArchive(of: self.core.spaces.filter { replaced.contains($0.name) }) { _ in
+            self.change(.convert(staged: staged, keptAs: keptName), answer)
+        }
+    }
+
     private func droppable(_ names: [String]) -> [Space] {
         self.core.spaces.filter { names.contains($0.name) && !$0.isProtected && $0.group.id != .default }
     }

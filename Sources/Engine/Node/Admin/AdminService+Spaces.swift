@@ -50,7 +50,7 @@ extension AdminService {
                 guard self.core.hasAgreed(on: .conversions) else {
                     return completion(.failure(.refused("a conversion needs all nodes to be upgraded")))
                 }
-                self.node.change(.convert(staged: staged, keptAs: keptName), reply)
+                self.node.convertOnceArchived(staged, keptAs: keptName, reply)
             }
         case .protect(let name, let isOn):
             guard name.utf8.count <= UInt8.max else { return completion(.failure(SpaceRequest.usage)) }
