@@ -207,8 +207,8 @@ let tools = folder(
             "Backup",
             [
                 "AdminAPI", "Archiving", "BackupFormat", "ByteText", "Cache", "Catalog", "Client", "Digests", "Files",
-                "Mount", "NodeCore", "Platform", "PostgresAccess", "Replication", "SQLText", "TLS", "Telemetry",
-                "Terminal", logging,
+                "Mount", "NodeCore", "Platform", "PostgresAccess", "PostgresMessages", "Replication", "SQLText", "TLS",
+                "Telemetry", "Terminal", logging,
             ]),
         layer(
             "PointInTime",

@@ -1,15 +1,19 @@
 """`space convert` turns an embedded database into a space of stock PostgreSQL, and loses no acknowledged write."""
 
 import itertools
+import os
 import signal
 import subprocess
 import threading
+from pathlib import Path
 
 import psycopg
 import pytest
 from dialect.definitions import PROBES, SCHEMA
+from psycopg.conninfo import conninfo_to_dict
 
 from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, eventually
+from harness.plain_postgres import PROGRAMS
 from harness.testing import BINARY, PASSWORD
 
 CONVERT = ["space", "convert", "old", "--kind", "postgres"]
@@ -76,9 +80,9 @@ class Writer(threading.Thread):
         eventually("another write", lambda: len(self.acknowledged) > count)
 
 
-def start_converting(cluster):
+def start_converting(cluster, **variables):
     login = ["--connect", cluster.address(1, "redis"), "--password-file", cluster.folder / "password"]
-    return subprocess.Popen([BINARY, *CONVERT, *login], env=ENVIRONMENT, stderr=subprocess.PIPE, text=True)
+    return subprocess.Popen([BINARY, *CONVERT, *login], env=ENVIRONMENT | variables, stderr=subprocess.PIPE, text=True)
 
 
 def await_step(process, step):
@@ -137,6 +141,25 @@ def test_an_obstacle_leaves_the_database_as_it_was(old, statement, words):
         session.execute("INSERT INTO note DEFAULT VALUES")
 
 
+@pytest.mark.long
+def test_only_its_own_user_gets_the_lent_session_and_a_kill_leaves_no_socket(old, tmp_path):
+    stand_in = tmp_path / "pg_dump"
+    stand_in.write_text('#!/bin/sh\necho "lent $2" >&2\nread -r line < "$0.pipe"\n')
+    stand_in.chmod(0o755)
+    os.mkfifo(tmp_path / "pg_dump.pipe")
+    with start_converting(old, PATH=f"{tmp_path}:{os.environ['PATH']}") as process:
+        address = next(line for line in process.stderr if line.startswith("lent ")).removeprefix("lent ")
+        try:
+            query = [PROGRAMS / "psql", "-XAtc", "SELECT count(*) FROM kinds", address]
+            if os.geteuid() == 0:
+                assert subprocess.run(query, user="nobody", cwd="/", capture_output=True, check=False).returncode == 2
+            assert not Path(conninfo_to_dict(address)["host"]).exists()
+            assert subprocess.check_output(query, text=True) == "2\n"
+        finally:
+            process.kill()
+            (tmp_path / "pg_dump.pipe").write_text("end\n")
+
+
 @pytest.mark.parametrize("steps", [["copying"], pytest.param(STEPS, marks=pytest.mark.long)])
 def test_a_killed_conversion_loses_no_write(old, steps):
     writers = [Writer(old, node) for node in (2, 3)]
@@ -168,12 +191,46 @@ def test_a_killed_conversion_loses_no_write(old, steps):
 
 
 @pytest.mark.long
+def test_the_archive_follows_the_old_database_under_its_new_name(old, tmp_path):
+    def states():
+        listed = (old.ask("backup", "status").get("archive") or {}).get("spaces", [])
+        return sorted((space["name"], space["state"]) for space in listed if space["name"].startswith("old"))
+
+    (tmp_path / "key").write_text(os.urandom(32).hex())
+    target = [str(tmp_path / "vault"), "--key-file", str(tmp_path / "key")]
+    old.ask("backup", "schedule", *target, "--continuous")
+    try:
+        eventually("the archive", lambda: states() == [("old", "archiving")])
+        old.ask(*CONVERT)
+        wanted = [("old", "archiving"), ("old", "dropped"), ("old.embedded", "archiving")]
+        eventually("both spaces in the archive", lambda: states() == wanted)
+        old.ask("space", "drop", "old.embedded")
+        old.ask("backup", "restore", *target, "--space", "old.embedded", "--as", "old.back")
+        with connect(old, "old.back") as session:
+            assert session.execute("SELECT count(*) FROM kinds").fetchall() == [(2,)]
+    finally:
+        old.ask("backup", "unschedule")
+
+
+@pytest.mark.long
+def test_an_interrupted_conversion_allows_writes_again(old):
+    with start_converting(old) as process:
+        await_step(process, "copying")
+        process.terminate()
+        assert process.wait() == 1
+    assert list(spaces(old)) == ["old"]
+    with connect(old, node=2) as session:
+        eventually("a write", lambda: outcome(session, "INSERT INTO note DEFAULT VALUES") is None)
+
+
+@pytest.mark.long
 def test_dropping_the_staged_space_allows_writes_and_prevents_the_swap(old):
     with start_converting(old) as process, connect(old, node=2) as session:
         await_step(process, "comparing")
         process.send_signal(signal.SIGSTOP)
         try:
             assert outcome(session, "INSERT INTO note DEFAULT VALUES") == "25006"
+            assert "Degraded: the space old is being converted" in old.say("status")
             old.kill(3)
             old.start(3)
             with connect(old, node=3) as restarted:

@@ -30,12 +30,15 @@ final class DropWatch: Sendable {
     }
 
     static func failure(_ name: String) -> BackupError {
-        BackupError("'\(name)' was dropped while this restore was building it, perhaps by another restore")
+        BackupError(
+            "'\(name)' was dropped while this command was building it, perhaps by another restore or conversion")
     }
 
+    /// - Parameter other: another reason to stop waiting.
     /// - Throws: a final error if the space is gone, whatever `body` has thrown.
-    func run<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try Impatience.with({ self.objection() }, body) } catch {
+    func run<Value>(unless other: @escaping Impatience.Objection = { nil }, _ body: () throws -> Value) throws -> Value
+    {
+        do { return try Impatience.with({ other() ?? self.objection() }, body) } catch {
             if self.probe() { throw Self.failure(self.name) }
             throw error
         }

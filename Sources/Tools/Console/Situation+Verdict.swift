@@ -291,6 +291,15 @@ extension Situation {
         for shard in space.shards_behind ?? [] {
             findings.append(Finding("the shard \(shard) is behind with the functions and settings of \(space.name)"))
         }
+        if space.kind == .postgres, let name = space.replaces,
+            self.own.spaces.contains(where: { $0.name == name && $0.kind == .database })
+        {
+            let remedy = Answer(
+                title: "Wait for the conversion of \(name)",
+                detail: "If its command has ended, run that again, or drop the unfinished space.",
+                command: "kintsugi space drop \(space.name)")
+            findings.append(Finding("the space \(name) is being converted, and may refuse writes", remedy: remedy))
+        }
         if let upgrade = space.postgres?.upgrade, upgrade.stopsService {
             let remedy = Answer(
                 title: "Wait for the upgrade of \(space.name)", detail: "If it fails, the old version serves again.",

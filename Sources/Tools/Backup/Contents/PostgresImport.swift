@@ -216,7 +216,10 @@ extension PostgresContents {
         let output = try ProgramOutput(dumpOf: source)
         var unsent: [UInt8]? = header
         do {
-            try self.send("RESTORE") { try unsent.take() ?? output.next() }
+            try self.send("RESTORE") {
+                if let reason = Impatience.objection { throw ClientError(description: reason) }
+                return try unsent.take() ?? output.next()
+            }
         } catch let error as ClientError where [DumpHeader.refusalCode, DumpHeader.partialCode].contains(error.code) {
             return error.description
         }

@@ -1,6 +1,6 @@
 import AdminAPI
 import BackupFormat
-import Client
+package import Client
 import Replication
 import SQLText
 
@@ -51,7 +51,9 @@ package final class SpaceConversion {
     }
 
     /// A dry run loads a copy too, but neither stops writes nor compares rows. It leaves other conversions alone.
-    package func run(isDry: Bool) throws -> Outcome {
+    ///
+    /// - Parameter interruption: a reason to give up, which allows writes again. It is not asked once the swap has begun.
+    package func run(isDry: Bool, interruption: @escaping Impatience.Objection) throws -> Outcome {
         let spaces = try self.cluster.ask(.space(.list), for: SpaceList.self).spaces
         let live = try self.live(among: spaces)
         var outcome = Outcome(name: self.name, obstacles: try self.obstacles(of: live, among: spaces))
@@ -62,7 +64,10 @@ package final class SpaceConversion {
         defer { if outcome.kept_as == nil { self.giveUp(hasMark: !isDry) } }
         try self.stage(like: live)
         if !isDry { try self.stopWrites() }
-        try DropWatch(self.stagedName, in: self.cluster).run { try self.copyAndCompare(&outcome, isDry: isDry) }
+        try DropWatch(self.stagedName, in: self.cluster).run(unless: interruption) {
+            try self.copyAndCompare(&outcome, isDry: isDry)
+        }
+        if let reason = interruption() { throw ClientError(description: reason) }
         guard !isDry, outcome.obstacles.isEmpty else { return outcome }
         try self.swap()
         outcome.kept_as = self.keptName

@@ -16,8 +16,8 @@ extension SpaceCommand {
                 read-only, until you drop it.
                   kintsugi space convert shop --kind postgres --dry-run --dir /tmp/k
                   kintsugi space convert shop --kind postgres --dir /tmp/k
-                If the command is killed, writes stay refused until you repeat it, or drop the unfinished space that \
-                `kintsugi space list` shows.
+                Ctrl-C gives up, and allows writes again. If the command is killed, writes stay refused until you \
+                repeat it, or drop the unfinished space that `kintsugi space list` shows.
                 """)
 
         @Argument(help: "The database.") var name: String
@@ -31,7 +31,7 @@ extension SpaceCommand {
             guard self.kind == "postgres" else { throw CommandFailure.usage("A database converts to --kind postgres.") }
             let outcome = try self.convert()
             guard outcome.obstacles.isEmpty else {
-                let lines = outcome.obstacles.map { "\n  " + $0.escapedForTerminal() }.joined()
+                let lines = outcome.obstacles.map { "\n  " + Self.indented($0) }.joined()
                 throw CommandFailure(code: 1, message: "Nothing is converted. Resolve each of these first:\(lines)")
             }
             guard !self.target.json else { return print(encoded(outcome)) }
@@ -45,11 +45,19 @@ extension SpaceCommand {
             note("Warning: old rows fail these constraints, so they hold for new rows only: \(names).")
         }
 
+        /// PostgreSQL's refusal has several lines.
+        private static func indented(_ obstacle: String) -> String {
+            obstacle.split(separator: "\n").map { String($0).escapedForTerminal() }.joined(separator: "\n    ")
+        }
+
         private func convert() throws -> SpaceConversion.Outcome {
             let conversion = SpaceConversion(of: self.name, keptAs: self.keepAs, in: try self.target.backupClient()) {
                 note($0)
             }
-            do { return try conversion.run(isDry: self.dryRun) } catch let failure as PostgresImport.Failure {
+            Interruption.deferFirst()
+            do {
+                return try conversion.run(isDry: self.dryRun) { Interruption.hasCome ? "a signal has arrived" : nil }
+            } catch let failure as PostgresImport.Failure {
                 throw CommandFailure(code: 1, message: failure.description)
             } catch let error as BackupError {
                 throw CommandFailure(code: 1, message: "The conversion has failed: \(error.description).")
