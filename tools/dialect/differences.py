@@ -13,11 +13,14 @@ _LISTED = [
     r"^UNCHECKED .*expected (2201B invalid regular expression|22023 key value must be scalar)",
     r"^UNCHECKED .*expected 22P02 invalid input syntax for type (inet|macaddr)",
     r"^UNCHECKED .*expected 22004 initial position must not be null",
+    r'^UNCHECKED .*"date"\(.*expected 2200[78] ',
     # These give another answer.
+    r"^WRONG .* \* .*expected \[\('\d+', '[^']*:\d\d\.\d{6}'.*found \[\('\d+', '[^']*:\d\d\.\d{6}'",
+    r"^WRONG .*make_interval\W.*<<",
     r"^WRONG .*quote_(literal|nullable)\W+(c_inet|'[^']*'::inet)",
     r"^WRONG .*jsonb?_(build_object|object_agg)\W.*expected \[\(.*'\{ ?\"(true|false|\d+-\d+-\d+T|\\+x)",
     r"^WRONG .*regexp_(substr|instr)\W.*, '[a-z]?', 1\)",
-    r"^WRONG .*(jsonb_build_array\W+\)|jsonb\W+->>? )",
+    r"^WRONG .*(jsonb_build_array\W+\)|jsonb_build_array.*\) - .*\[\(.\d+., .[tf].\)|jsonb\W+->>? )",
     r'^WRONG .*"(overlaps|replace)".*None',
 ]
 

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 
 from dialect import table, values
-from dialect.twins import Comparison, Twins, Verdict
+from dialect.twins import Answer, Comparison, Twins, Verdict
 
 # Their results depend on the moment or on the server, or they have effects.
 UNREPEATABLE = re.compile(
@@ -15,7 +15,10 @@ _SETS = re.compile(
     r"generate_|unnest|regexp_(matches|split_to_table)|jsonb?_(array_elements|object_keys|each|to_record)"
 )
 _AGGREGATES = re.compile(r"(count|sum|avg|min|max|every|stddev\w*|var\w+|bool_\w+|bit_(and|or|xor)|\w+_agg)$")
+# A computed operand could make their results larger than the machine's memory.
+_MULTIPLYING = ("generate_series", "repeat", "lpad", "rpad", "factorial")
 _MISTYPED = 0.08
+_DUMPED = 0.1
 # By OID. A result of another type is not used as an operand.
 _TYPES = {16: "bool", 17: "bytea", 20: "int8", 21: "int2", 23: "int4", 25: "text", 114: "json", 700: "float4"}
 _TYPES |= {701: "float8", 1007: "int4[]", 1009: "text[]", 1043: "text", 1082: "date", 1083: "time", 1114: "timestamp"}
@@ -34,6 +37,7 @@ _FORMS = [
     "({0} IS DISTINCT FROM {1})",
     "({0} IN (SELECT {1} FROM sample))",
     "({c} AND {0} IS NULL)",
+    "(({c} OR {0} IS NULL) IS NOT TRUE)",
 ]
 _SHAPES = {
     "filter": ["SELECT id FROM sample WHERE {e}"],
@@ -56,6 +60,7 @@ _SHAPES = {
     "index": ["CREATE INDEX ON sample (id) WHERE {condition}", "SELECT id FROM sample WHERE {condition}"],
     "type": ["ALTER TABLE sample ALTER {column} TYPE {kind} USING {e}", "SELECT id, {column} FROM sample"],
 }
+_SOURCE = "SELECT pg_get_viewdef('dumped'::regclass) WHERE NOT EXISTS (SELECT FROM kintsugi.obstacles)"
 
 
 def is_scalar(name: str) -> bool:
@@ -91,18 +96,31 @@ class Generator:
                 continue
             if first.verdict == Verdict.SAME and kind:
                 self._keep(expression, kind)
-                yield self._twins.compare(*self._shape(expression, kind))
+                if self._dice.random() < _DUMPED:
+                    yield self._dumped(first)
+                else:
+                    yield self._twins.compare(*self._shape(expression, kind))
             elif first.verdict == Verdict.BOTH_REFUSE and (first.expected.code or "").startswith("42"):
                 yield self._twins.compare(*self._shape(expression, "bool"))
+
+    def _dumped(self, original: Comparison) -> Comparison:
+        """PostgreSQL's answer to a query, and to the source that the embedded database keeps of it as a view."""
+        statements = [f"CREATE VIEW dumped (a, b) AS {original.statements[0]}"]
+        kept = self._twins.embedded.attempt([*statements, _SOURCE])
+        if kept.code or not kept.rows:
+            return Comparison(statements, original.expected, Answer(code=kept.code or "0A000", message="no source"))
+        found = self._twins.postgres.run(str(kept.rows[0][0]))
+        # A source that fails is as bad as one that gives other rows, as no obstacle has warned of it.
+        return Comparison(statements, original.expected, Answer([(found.message,)]) if found.code else found)
 
     def _keep(self, expression: str, kind: str) -> None:
         if len(expression) <= _MAX_OPERAND_LENGTH and "SELECT" not in expression:
             self._operands[kind] = [*self._operands[kind][-_MAX_OPERANDS:], expression]
 
-    def _operand(self, kind: str) -> str:
+    def _operand(self, kind: str, is_leaf: bool = False) -> str:
         if self._dice.random() < _MISTYPED:
             kind = self._dice.choice(values.TYPES)
-        if self._operands[kind] and self._dice.random() < 0.3:
+        if self._operands[kind] and not is_leaf and self._dice.random() < 0.3:
             return self._dice.choice(self._operands[kind])
         return values.leaf(kind, self._dice)
 
@@ -117,7 +135,10 @@ class Generator:
             return "cast", f"({self._operand(kind)})::{dice.choice(['text', dice.choice(values.TYPES)])}"
         row = dice.choice(self._rows)
         kinds = values.concrete(row, dice)
-        arguments = [values.word(row, place, kinds, dice) or self._operand(kind) for place, kind in enumerate(kinds)]
+        arguments = [
+            values.word(row, place, kinds, dice) or self._operand(kind, is_leaf=row.name in _MULTIPLYING)
+            for place, kind in enumerate(kinds)
+        ]
         return row.name, values.call(row.name, arguments)
 
     def _shape(self, expression: str, kind: str) -> list[str]:
