@@ -80,7 +80,7 @@ extension ServerTests {
     @Test func backslashesStayPlain() async throws {
         try await Self.withServer { _, ports in
             let answer = try Self.connect(ports[0]).query("set standard_conforming_strings = off")
-            #expect(answer.errors == ["22023"])
+            #expect(answer.errors == ["0A000"])
         }
     }
 }

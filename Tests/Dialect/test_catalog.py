@@ -36,6 +36,27 @@ def test_the_rows_are_those_of_the_whole_catalog(twins, name):
         assert sorted(narrow.rows, key=repr) == sorted(whole.rows, key=repr), query
 
 
+def test_a_question_about_one_sequence_reads_no_other(twins):
+    session = twins.embedded
+    assert not session.run(SCHEMA, "CREATE SEQUENCE own INCREMENT 5").code
+    sequences = session.run("SELECT seqrelid, seqincrement FROM pg_sequence").rows
+    assert len(sequences) == 3
+    # Reading this sequence fails.
+    assert not session.run("CREATE SEQUENCE trap", "ALTER TABLE [trap] DROP COLUMN cycle").code
+    assert session.run("SELECT seqincrement FROM pg_sequence").code
+    for oid, increment in sequences:
+        assert session.run(f"SELECT seqincrement FROM pg_sequence WHERE seqrelid = '{oid}'::oid").rows == [(increment,)]
+
+
+def test_a_shortened_name_is_found(twins):
+    session = twins.embedded
+    assert not session.run(f"CREATE TABLE {'t' * 63} (id serial PRIMARY KEY)").code
+    names = session.run("SELECT relname FROM pg_class WHERE relname LIKE 'ttt%'").rows
+    assert [len(name) for (name,) in set(names)] == [63, 63, 63]
+    for (name,) in names:
+        assert session.run(f"SELECT relname FROM pg_class WHERE relname = '{name}'").rows == [(name,)]
+
+
 def test_other_tables_are_not_read(twins):
     session = twins.embedded
     assert not session.run(SCHEMA, TRAP).code

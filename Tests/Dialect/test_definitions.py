@@ -8,6 +8,19 @@ from dialect.twins import Verdict
 
 from harness.plain_postgres import PROGRAMS
 
+# PostgreSQL's own library writes each of these back without brackets that it needs.
+BRACKETED = [
+    "(p OR q) IS NOT TRUE",
+    "(NOT p) IS NULL",
+    "(a IS NOT NULL)::int + (p IS NOT NULL)::int",
+    "(p AND q)::int",
+    "(p OR q) IN (false)",
+    "(at AT TIME ZONE 'Asia/Tokyo')::date",
+    "(at + interval '1 day') AT TIME ZONE 'UTC'",
+    "(ARRAY[7, 8])[a]",
+    "(CASE WHEN p THEN ARRAY[a] END)[1]",
+]
+
 
 def load_dump(addresses):
     postgres, embedded = addresses
@@ -27,6 +40,83 @@ def test_a_dump_loads_and_behaves_alike(twins, addresses):
         comparison = twins.compare("SELECT 1", probe)
         assert comparison.verdict in (Verdict.SAME, Verdict.BOTH_REFUSE), str(comparison)
         assert comparison.expected.code == comparison.found.code == code, str(comparison)
+
+
+def test_a_source_keeps_its_meaning(twins, addresses):
+    views = [f"CREATE VIEW v{number} AS SELECT a, {value} AS value FROM t" for number, value in enumerate(BRACKETED)]
+    views.append(f"CREATE VIEW v{len(views)} AS SELECT a FROM t WHERE at > '2024-01-01 20:00'")
+    statements = [
+        "SET TIME ZONE 'Asia/Tokyo'",
+        """CREATE TABLE t (a int, p bool, q bool, at timestamptz, made timestamp DEFAULT (now() AT TIME ZONE 'utc'),
+            CONSTRAINT one CHECK ((a IS NULL)::int + (p IS NULL)::int < 2))""",
+        "CREATE UNIQUE INDEX daily ON t (((at AT TIME ZONE 'Asia/Tokyo')::date))",
+        "INSERT INTO t VALUES (1, true, false, '2024-01-01 16:00+00'), (2, NULL, false, '2024-01-01 10:00+00')",
+        *views,
+        "SET TIME ZONE 'UTC'",
+    ]
+    assert not twins.embedded.run(*statements).code
+    assert obstacles(twins.embedded) == []
+    load_dump(addresses)
+    for number, view in enumerate(views):
+        assert twins.compare(f"SELECT * FROM v{number}").verdict == Verdict.SAME, view
+    for values, code in [("(3, NULL)", None), ("(NULL, NULL)", "23514"), ("(3, '2024-01-02 01:00+00')", "23505")]:
+        comparison = twins.compare("SELECT 1", f"INSERT INTO t (a, at) VALUES {values}")
+        assert comparison.expected.code == comparison.found.code == code, str(comparison)
+
+
+def test_a_dump_has_the_listed_columns_of_views(twins, addresses):
+    statements = [
+        "CREATE SCHEMA app",
+        "CREATE VIEW app.v (a, b) AS SELECT 1, 2",
+        "CREATE MATERIALIZED VIEW m (a) AS SELECT 1, 2 AS b",
+    ]
+    assert not twins.embedded.run(*statements).code
+    assert obstacles(twins.embedded) == []
+    load_dump(addresses)
+    assert twins.compare("SELECT v.a, v.b, m.a, m.b FROM app.v, m").verdict == Verdict.SAME
+
+
+def test_a_view_that_groups_by_a_key_loads(twins, addresses):
+    statements = [
+        "CREATE TABLE a (id int PRIMARY KEY, name text, town text)",
+        "INSERT INTO a VALUES (1, 'Ada', 'Rome'), (2, 'Ada', 'Oslo')",
+        "CREATE VIEW named AS SELECT name, count(*) FROM a GROUP BY id ORDER BY town",
+        "CREATE VIEW starred AS SELECT * FROM (SELECT x.*, count(*) FROM a x, a y GROUP BY x.id) counted",
+    ]
+    assert not twins.embedded.run(*statements).code
+    assert obstacles(twins.embedded) == []
+    load_dump(addresses)
+    assert twins.compare("SELECT * FROM named, starred").verdict == Verdict.SAME
+
+
+def test_a_dump_keeps_the_methods_and_orders_of_indexes(twins, addresses):
+    indexes = [
+        "USING gin (data jsonb_path_ops)",
+        "USING gin ((data -> 'tags'))",
+        "USING hash (name)",
+        "(data)",
+        "(id, name DESC)",
+        "(name text_pattern_ops DESC NULLS LAST, lower(name) NULLS FIRST) WHERE id > 0",
+    ]
+    statements = ["CREATE TABLE t (id int, name text, data jsonb)"]
+    statements += [f"CREATE INDEX i{number} ON t {index}" for number, index in enumerate(indexes)]
+    twins.prepare(*statements, "ALTER TABLE t RENAME name TO title")
+    query = "SELECT indexdef FROM pg_indexes WHERE tablename = 't' ORDER BY 1"
+    written = twins.postgres.run(query).rows
+    twins.postgres.run("DROP TABLE t")
+    load_dump(addresses)
+    assert twins.postgres.run(query).rows == written
+
+
+def test_a_dump_has_no_name_that_is_too_long(twins, addresses):
+    tables = ["é" * 31 + letter for letter in "ab"]
+    columns = "id serial PRIMARY KEY, n bigserial, a int UNIQUE CHECK (a > 0), b int UNIQUE CHECK (b > 0)"
+    for table in tables:
+        assert not twins.embedded.run(f"CREATE TABLE {table} ({columns})", f"CREATE INDEX ON {table} (a, b)").code
+    assert not twins.embedded.run(f"INSERT INTO {tables[0]} DEFAULT VALUES").code
+    load_dump(addresses)
+    for table in tables:
+        assert twins.compare(f"INSERT INTO {table} DEFAULT VALUES RETURNING *").verdict == Verdict.SAME
 
 
 def test_a_source_follows_renamed_columns_and_tables(twins, addresses):
@@ -55,9 +145,32 @@ def test_a_source_follows_renamed_columns_and_tables(twins, addresses):
         ("ALTER TABLE t ALTER name SET DEFAULT hex(randomblob(4))", "default of t.name"),
         ("CREATE INDEX named ON t (id) WHERE name = 5", "index named"),
         ("CREATE VIEW v AS SELECT ifnull(name, '') FROM t", "view v"),
+        ("CREATE VIEW v AS SELECT id FROM t; ALTER TABLE t RENAME TO u", "view v"),
+        ("CREATE VIEW v AS SELECT * FROM t; ALTER TABLE t ADD more int", "view v"),
         ("CREATE TABLE own (id INTEGER PRIMARY KEY, name TEXT) STRICT", "column id of own"),
     ],
 )
 def test_what_postgres_cannot_take_is_named(twins, statement, obstacle):
     assert not twins.embedded.run("CREATE TABLE t (id int, name text)", statement).code
     assert obstacle in obstacles(twins.embedded)
+
+
+@pytest.mark.parametrize(
+    "columns",
+    ["[id] integer primary key, name text", "[id] INTEGER NOT NULL, name text, CONSTRAINT k PRIMARY KEY (id)"],
+)
+def test_a_key_that_sqlite_numbers_goes_on_counting_in_postgres(twins, addresses, columns):
+    statements = [
+        "create table counted ([id] integer primary key autoincrement, name text); INSERT INTO counted VALUES (7)",
+        f"create table plain ({columns}); INSERT INTO plain VALUES (7)",
+    ]
+    assert not twins.embedded.run(*statements).code
+    assert obstacles(twins.embedded) == ["column id of plain"]
+    advice = ["ALTER id TYPE bigint", "ALTER id ADD GENERATED BY DEFAULT AS IDENTITY (START 8)"]
+    assert not twins.embedded.run(*(f"ALTER TABLE plain {change}" for change in advice)).code
+    assert not twins.embedded.run("ALTER TABLE counted ALTER id TYPE bigint").code
+    assert twins.embedded.run("SELECT id FROM plain UNION ALL SELECT id FROM counted").rows == [("7",), ("7",)]
+    assert obstacles(twins.embedded) == []
+    load_dump(addresses)
+    for table in ("counted", "plain"):
+        assert twins.postgres.run(f"INSERT INTO {table} (name) VALUES ('a') RETURNING id").rows == [("8",)]

@@ -121,3 +121,14 @@ def test_functions_with_one_argument_of_any_other_type(sample):
                 calls.add(values.call(row.name, [*columns[:place], column(kind), *columns[place + 1 :]]))
     calls = [call for call in sorted(calls) if "_each" not in call and "_to_record" not in call]
     assert not (failures := misjudged(sample, calls)), failures
+
+
+def test_an_ordinary_index_serves_a_comparison_of_addresses(twins):
+    twins.prepare("CREATE TABLE visit (ip inet, page text)", "CREATE INDEX ON visit (ip)")
+    twins.prepare("INSERT INTO visit VALUES ('10.0.0.1/32', 'a'), ('10.0.0.1', 'b'), ('10.0.0.2', 'c')")
+    for change, column in [("SELECT 1", "ip"), ("ALTER TABLE visit RENAME ip TO host", "host")]:
+        twins.prepare(change)
+        query = f"SELECT page FROM visit WHERE {column} = '10.0.0.1'"
+        assert twins.compare(query).verdict == Verdict.SAME
+        assert "SEARCH visit USING INDEX" in str(twins.embedded.run(f"EXPLAIN {query}").rows)
+    twins.prepare("ALTER TABLE visit DROP host")

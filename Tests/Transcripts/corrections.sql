@@ -52,3 +52,13 @@ select count(distinct mac), min(ip) from host;
 --> 2,10.0.0.0/8
 insert into host values (5, '10.0.0.9/32', null);
 --> error 23505
+select 2::int2 >> 1, 2::int2 << 1, 1::int2 << 15, 1::int2 << 16;
+--> 1,4,-32768,0
+alter table if exists gone rename a to b;
+-->
+set time zone 'Asia/Tokyo';
+-->
+select '08:00'::time::timetz, '08:00'::time = '08:00+09'::timetz;
+--> 08:00:00+09,t
+select - '08:15:42.5'::time;
+--> -08:15:42.5

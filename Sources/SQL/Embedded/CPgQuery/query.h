@@ -37,7 +37,61 @@ static inline void pg_visit(ProtobufCMessage *message, const ProtobufCMessageDes
   }
 }
 
+static inline bool pg_is_same(const ProtobufCMessage *one, const ProtobufCMessage *other);
+
+/// Whether two values of a field are the same.
+static inline bool pg_is_same_value(ProtobufCType type, const char *one, const char *other) {
+  switch (type) {
+  case PROTOBUF_C_TYPE_MESSAGE: return pg_is_same(*(ProtobufCMessage **)one, *(ProtobufCMessage **)other);
+  case PROTOBUF_C_TYPE_STRING: return strcmp(*(char **)one ?: "", *(char **)other ?: "") == 0;
+  case PROTOBUF_C_TYPE_INT64:
+  case PROTOBUF_C_TYPE_UINT64:
+  case PROTOBUF_C_TYPE_DOUBLE: return memcmp(one, other, 8) == 0;
+  default: return memcmp(one, other, 4) == 0;
+  }
+}
+
+/// Whether two trees differ in nothing but the places in the text that their parts came from.
+static inline bool pg_is_same(const ProtobufCMessage *one, const ProtobufCMessage *other) {
+  if (!one || !other) return one == other;
+  if (one->descriptor != other->descriptor) return false;
+  for (unsigned index = 0; index < one->descriptor->n_fields; index++) {
+    const ProtobufCFieldDescriptor *field = &one->descriptor->fields[index];
+    const char *places[2] = {(char *)one + field->offset, (char *)other + field->offset};
+    const char *quantifiers[2] = {(char *)one + field->quantifier_offset, (char *)other + field->quantifier_offset};
+    if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) {
+      if (*(uint32_t *)quantifiers[0] != *(uint32_t *)quantifiers[1]) return false;
+      if (*(uint32_t *)quantifiers[0] != field->id) continue;
+    }
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+      size_t count = *(size_t *)quantifiers[0];
+      if (count != *(size_t *)quantifiers[1]) return false;
+      // A list holds messages or 64-bit numbers.
+      for (size_t part = 0; part < count; part++) {
+        if (!pg_is_same_value(field->type, *(char **)places[0] + 8 * part, *(char **)places[1] + 8 * part)) return false;
+      }
+    } else if (strcmp(field->name, "location") != 0 && !pg_is_same_value(field->type, places[0], places[1])) {
+      return false;
+    }
+  }
+  return true;
+}
+
+static inline bool pg_is_same_node(const PgQuery__Node *one, const PgQuery__Node *other) {
+  return pg_is_same((const ProtobufCMessage *)one, (const ProtobufCMessage *)other);
+}
+
+/// A row of one field, which is written as that field in brackets.
+static inline PgQuery__RowExpr pg_brackets(PgQuery__Node **content) {
+  PgQuery__RowExpr row = PG_QUERY__ROW_EXPR__INIT;
+  row.row_format = PG_QUERY__COERCION_FORM__COERCE_IMPLICIT_CAST;
+  row.n_args = 1;
+  row.args = content;
+  return row;
+}
+
 static inline const ProtobufCMessageDescriptor *pg_relation_descriptor(void) { return &pg_query__range_var__descriptor; }
+static inline const ProtobufCMessageDescriptor *pg_select_descriptor(void) { return &pg_query__select_stmt__descriptor; }
 static inline const ProtobufCMessageDescriptor *pg_type_name_descriptor(void) { return &pg_query__type_name__descriptor; }
 
 static inline const ProtobufCMessageDescriptor *pg_common_table_descriptor(void) {

@@ -98,15 +98,21 @@ package enum PostgresLanguage {
         _ text: String, _ schema: Schema, types: [Int: PostgresType] = [:], in zone: Zone = .utc,
         isCancelled: @escaping () -> Bool = { false }
     ) throws -> Statement? {
-        do {
-            return try self.parse(text) { root in
+        func translate(converting texts: [Int: PostgresType]) throws -> Statement? {
+            try self.parse(text) { root in
                 let translator = Translator(schema, in: zone)
-                translator.parameters = types
+                translator.parameters = types.filter { texts[$0.key] == nil }
+                translator.gate.textParameters = texts
                 translator.isCancelled = isCancelled
                 return try translator.translate(root, text)
             }
-        } catch let error as GrammarError {
+        }
+        do { return try translate(converting: [:]) } catch let error as GrammarError {
             return Statement(action: .native(error.reason), sql: [text], tag: "")
+        } catch let error as LanguageError where error.isMismatch {
+            let texts = types.filter { Dialect.isConvertible(parameterOf: DialectType($0.value)) }
+            guard !texts.isEmpty, let converted = try? translate(converting: texts) else { throw error }
+            return converted
         }
     }
 
@@ -144,13 +150,18 @@ extension Translator {
     fileprivate func translate(_ root: Node, _ source: String) throws -> Statement {
         self.root = root
         self.topLevelWith = Self.topLevelWith(of: root)
-        var statement = try self.statement(root, source)
+        var statement: Statement
+        do { statement = try self.statement(root, source) } catch let error as LanguageError where error.isMistake {
+            // A clause that is not supported may be why a name was not found.
+            try FieldCheck.check(root, in: self.schema)
+            throw error
+        }
         // Afterwards, as the translator has better words for what it refuses itself.
         try FieldCheck.check(root, in: self.schema)
         if self.namesHidden { throw LanguageError.unsupported("a table that a temporary one hides") }
         if let conflict = self.nameConflict { throw LanguageError.unsupported(conflict) }
-        statement.parameters = self.parameters
-        statement.parameterCount = max(self.parameterCount, self.parameters.keys.max() ?? 0)
+        statement.parameters = self.parameters.merging(self.gate.textParameters) { _, declared in declared }
+        statement.parameterCount = max(self.parameterCount, statement.parameters.keys.max() ?? 0)
         statement.hasResolvedNames = !self.gate.leavesNames
         statement.warnings = self.gate.warnings
         statement.isImpatient = self.isImpatient

@@ -18,6 +18,12 @@ package struct LanguageError: Error, CustomStringConvertible {
 
     package var description: String { "\(self.code) \(self.message)" }
 
+    /// It says that the statement's names or types are wrong.
+    var isMistake: Bool { self.code.hasPrefix("42") }
+
+    /// No operator or function takes the types at hand, or they have no common one.
+    var isMismatch: Bool { ["42883", "42804"].contains(self.code) }
+
     /// - Parameter call: with the types of its arguments.
     static func noFunction(_ call: String) -> LanguageError {
         LanguageError(
@@ -33,7 +39,10 @@ package struct LanguageError: Error, CustomStringConvertible {
     }
 
     package static func noSetting(_ name: String) -> LanguageError {
-        guard !PostgresNames.settings.contains(name) else { return self.unsupported("the setting \"\(name)\"") }
+        // PostgreSQL does not list the two that choose a role among its settings.
+        if PostgresNames.settings.contains(name) || ["role", "session_authorization"].contains(name) {
+            return self.unsupported("the setting \"\(name)\"")
+        }
         return LanguageError("42704", "unrecognized configuration parameter \"\(name)\"")
     }
 

@@ -36,8 +36,8 @@ extension Catalog {
     }()
 
     static let indexText = """
-        'CREATE ' || CASE WHEN isunique THEN 'UNIQUE ' ELSE '' END || 'INDEX ' || quote_ident(pg_plain(name)) || ' ON ' || quote_ident(pg_schema(tab)) || '.' || quote_ident(pg_plain(tab)) || ' USING btree ' \
-        || coalesce(substr(sql, nullif(instr(sql, '" ('), 0) + 2), '(' || names || ')')
+        'CREATE ' || CASE WHEN isunique THEN 'UNIQUE ' ELSE '' END || 'INDEX ' || quote_ident(pg_plain(name)) || ' ON ' || quote_ident(pg_schema(tab)) || '.' || quote_ident(pg_plain(tab)) || ' USING ' \
+        || pg_index_method(tab, name) || ' ' || coalesce(substr(sql, nullif(instr(sql, '" ('), 0) + 2), '(' || names || ')')
         """
 
     /// Defaults of columns, and what stands for them in a table's text.
@@ -155,7 +155,8 @@ extension Catalog {
         (SELECT group_concat(max(cid + 1, 0), ' ') FROM pragma_index_info(l.name)) AS keys, \
         (SELECT group_concat(quote_ident(name), ', ') FROM pragma_index_info(l.name)) AS names, \
         (SELECT group_concat("desc" * 3, ' ') FROM pragma_index_xinfo(l.name) WHERE key) AS options, \
-        CASE WHEN l.partial OR EXISTS (SELECT 1 FROM pragma_index_info(l.name) WHERE cid < 0) \
+        CASE WHEN l.partial OR EXISTS (SELECT 1 FROM pragma_index_xinfo(l.name) WHERE key AND (cid < 0 OR "desc")) \
+        OR instr(i.sql, '\(IndexNotes.optionsMark)') \
         THEN pg_index_source(t.name, i.sql) END AS sql, \
         CASE WHEN l."unique" OR i.sql NOT LIKE '%" /* % */ ON %' THEN '' WHEN i.sql LIKE '%/* DEFERRED */%' \
         THEN ' DEFERRABLE INITIALLY DEFERRED' ELSE ' DEFERRABLE' END AS ending \

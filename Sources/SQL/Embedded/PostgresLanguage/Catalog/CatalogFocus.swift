@@ -21,7 +21,7 @@ struct CatalogFocus {
 
     private static let keys: [String: [String: Key]] = [
         "pg_class": ["oid": .oid, "relname": .name], "pg_attribute": ["attrelid": .oid],
-        "pg_attrdef": ["adrelid": .oid],
+        "pg_attrdef": ["adrelid": .oid], "pg_sequence": ["seqrelid": .oid],
         "pg_index": ["indrelid": .oid, "indexrelid": .index], "pg_constraint": ["conrelid": .oid],
         "pg_indexes": ["tablename": .name], "information_schema.tables": ["table_name": .name],
         "information_schema.columns": ["table_name": .name],
@@ -45,10 +45,14 @@ struct CatalogFocus {
     }
 
     /// Keeps the rows of SQLite's schema for the tables that may have, or may be, a relation with one of these names. A
-    /// key and a sequence that SQLite does not list begin with their table's name, or stand in its text.
+    /// key and a sequence that SQLite does not list begin with their table's name, or stand in its text. A
+    /// `ShortName` may belong to any table.
     static func narrowed(_ sql: String, to names: [String]) -> String {
         let tests = names.map {
-            "instr(\($0), name) = 1 OR instr(\($0), substr(name, instr(name, '.') + 1)) = 1"
+            """
+            instr(\($0), name) = 1 OR instr(\($0), substr(name, instr(name, '.') + 1)) = 1 \
+            OR length(CAST(\($0) AS BLOB)) >= \(ShortName.minBytes)
+            """
         }
         let owners =
             "SELECT tbl_name FROM \(Catalog.wholeSchema) WHERE instr(sql, '\(KeyName.mark)') OR \(tests.joined(separator: " OR "))"
@@ -162,9 +166,8 @@ extension Translator {
                 let (schema, name) = QualifiedName.read(constant)
                 return self.schema.tables[self.name(schema, name)] == nil ? nil : literal(name)
             }
-            return self.schema.tables.keys.first { QualifiedName.oid($0) == oid }.map {
-                literal(QualifiedName.plain($0))
-            }
+            let relations = self.schema.tables.lazy.flatMap { [$0.key] + $0.value.keySequences(of: $0.key) }
+            return relations.first { QualifiedName.oid($0) == oid }.map { literal(QualifiedName.plain($0)) }
         }
         return names.count == items.count ? names : nil
     }

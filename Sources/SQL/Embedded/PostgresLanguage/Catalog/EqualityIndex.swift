@@ -5,6 +5,8 @@ import SQLText
 ///
 /// The visible index remains for the catalog and for foreign keys. A unique index from an earlier release has no hidden one, because
 /// its rows may collide already.
+///
+/// An ordinary index on an address has one too, which serves comparisons as the visible one did in release 0.9.0.
 package struct EqualityIndex: Sendable {
     /// What its name has after that of the visible index.
     static let mark = "$equal"
@@ -15,7 +17,7 @@ package struct EqualityIndex: Sendable {
     package let constraint: String
     package let columns: [String]
     let isPartial: Bool
-    /// False for a deferrable constraint, which the session checks with the help of this index.
+    /// False for an ordinary index, and for a deferrable constraint, which the session checks with the help of this index.
     let isUnique: Bool
     private let table: String
     private let types: [PostgresType]
@@ -26,7 +28,7 @@ package struct EqualityIndex: Sendable {
         let types = index.columns.compactMap { content.column($0)?.type }
         guard types.count == index.columns.count, types.contains(where: \.hasSeveralForms) else { return nil }
         self.isUnique = index.isUnique || index.definition.hasPrefix("CREATE UNIQUE ")
-        guard self.isUnique || index.constraint != nil else { return nil }
+        guard self.isUnique || index.constraint != nil || types.contains(where: \.isAddress) else { return nil }
         let condition = TableDefinition.tokens(index.definition).drop { $0.uppercased() != "WHERE" }
         self.condition = condition.map { " " + $0 }.joined()
         self.isPartial = !condition.isEmpty
@@ -51,7 +53,9 @@ package struct EqualityIndex: Sendable {
         self.columns.contains(column) || self.condition.containsExactly(quoted(column))
     }
 
-    fileprivate var definition: String {
+    fileprivate var hasAddress: Bool { self.types.contains(where: \.isAddress) }
+
+    var definition: String {
         """
         CREATE \(self.isUnique ? "UNIQUE " : "")INDEX \(quoted(self.name)) ON \(quoted(self.table)) \
         (\(self.keys().joined(separator: ", ")))\(self.condition)
@@ -60,11 +64,16 @@ package struct EqualityIndex: Sendable {
 }
 
 extension Schema.Table {
-    /// Those that its unique indexes call for, whether they exist or not.
+    /// Those that its indexes call for, whether they exist or not.
     fileprivate func wantedEqualityIndexes(of table: String) -> [EqualityIndex] {
         self.indexes.sorted { $0.key < $1.key }.compactMap {
             EqualityIndex(beside: $0.value, named: $0.key, of: table, self)
         }
+    }
+
+    /// Those that indexes on addresses from before version 10 lack.
+    func missingAddressIndexes(of table: String) -> [EqualityIndex] {
+        self.wantedEqualityIndexes(of: table).filter { $0.hasAddress && !self.hiddenIndexes.contains($0.name) }
     }
 
     package func equalityIndexes(of table: String) -> [EqualityIndex] {

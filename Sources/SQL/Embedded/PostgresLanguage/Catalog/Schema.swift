@@ -76,7 +76,7 @@ package struct Schema: Sendable {
             self.markers = SQLPiece.markers(of: definition)
             self.keyName = KeyName.of(name, markers: self.markers)
             self.disabledTriggers = self.markers.compactMap(DisabledTriggers.init)
-            self.isAutoIncrement = SQLPiece.code(of: definition, contains: "AUTOINCREMENT")
+            self.isAutoIncrement = SQLPiece.code(of: definition.uppercased(), contains: "AUTOINCREMENT")
             guard definition.containsExactly("REFERENCES") else { return }
             self.foreignKeys =
                 TableDefinition(definition)?.listed(of: name).filter { $0.kind == .foreignKey } ?? []
@@ -188,7 +188,9 @@ package struct Schema: Sendable {
             let query = source ?? String(scalars: rest.unicodeScalars.drop { $0.value <= 32 })
             // CREATE VIEW name (columns) AS …
             guard tokens.count > 3, tokens[3].startsExactly(with: "(") else { return query }
-            return "SELECT * FROM (\(query)) AS \(tokens[2])\(tokens[3])"
+            let name = TableDefinition.plain(tokens[2])
+            let alias = QualifiedName.plain(MaterializedView.table(of: name) ?? name)
+            return "SELECT * FROM (\(query)) AS \(quoted(alias))\(tokens[3])"
         }
         return definition
     }

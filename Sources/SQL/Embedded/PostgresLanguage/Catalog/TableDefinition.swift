@@ -73,6 +73,28 @@ package struct TableDefinition {
         return "\(self.start) (\(parts.joined(separator: ", ")))" + (self.end.isEmpty ? "" : " " + self.end)
     }
 
+    /// SQLite stores no values for an `INTEGER` key, however it is spelled, so that declaration must stay. This spells it
+    /// as the translator does: in capitals, and with the key as the column's first clause.
+    ///
+    /// - Parameter name: of the only column of the primary key.
+    mutating func normalizeRowNumber(_ name: String) {
+        guard let place = self.columns.firstIndex(where: { $0.name == name }),
+            self.columns[place].type.uppercased() == "INTEGER"
+        else { return }
+        var column = self.columns[place]
+        guard var key = (column.constraints + self.constraints).first(where: { $0.kind == .primaryKey }) else { return }
+        // A table's constraint lists the column, with AUTOINCREMENT inside the brackets.
+        let listed = key.tokens.filter { $0.startsExactly(with: "(") }.flatMap {
+            Self.tokens(Self.inner($0)).dropFirst()
+        }
+        let words = key.tokens.filter { !$0.startsExactly(with: "(") }
+        key.tokens = words.map { $0.uppercased() } + listed.map { $0.uppercased() }.filter { $0 == "AUTOINCREMENT" }
+        column.type = "INTEGER"
+        column.constraints = [key] + column.constraints.filter { $0.kind != .primaryKey }
+        self.columns[place] = column
+        self.constraints.removeAll { $0.kind == .primaryKey }
+    }
+
     /// Replaces the marker that begins with `prefix`; nil removes it.
     mutating func setMarker(_ prefix: String, to marker: String?) {
         let others = Self.tokens(self.start).filter { !$0.startsExactly(with: prefix) }

@@ -15,6 +15,18 @@ enum ViewSource {
         return " \(self.mark)\(self.hash(Volatile.unmarked(query))) \(escaped) */"
     }
 
+    /// Makes the note of a view or of a generated column hold for a changed text too, if it held before.
+    static func keepingNote(of stored: String, in changed: String) -> String {
+        let comment = SQLPiece.all(in: stored).first { $0.kind == .comment && $0.text.startsExactly(with: self.mark) }
+        guard let comment else { return changed }
+        func start(for definition: String) -> String {
+            let rest = definition.splitExactly(at: comment.text, maxSplits: 1).last ?? ""
+            let query = rest.startsExactly(with: " AS ") ? rest.dropFirst(4) : rest[...]
+            return "\(self.mark)\(self.hash(query)) "
+        }
+        return changed.replacingExactly(start(for: stored), with: start(for: changed), maxReplacements: 1)
+    }
+
     /// - Returns: the definition without the note, and the query that this holds, if it is still the one that SQLite runs.
     static func taken(from definition: String) -> (definition: String, source: String?) {
         guard let marker = SQLPiece.markers(of: definition).first(where: { $0.startsExactly(with: self.mark) }),
@@ -34,7 +46,7 @@ extension Translator {
     }
 
     /// The text of a query, with the schema of each table and of each type that is not built in. A dump is loaded without
-    /// a search path. Nil where PostgreSQL's own way back to text fails.
+    /// a search path. Nil where `TreeText` finds none.
     func source(of query: Node) -> String? {
         let common = query.messages(PgQuery__CommonTableExpr.self, pg_common_table_descriptor())
         let commonNames = Set(common.map { text($0.pointee.ctename) })
@@ -47,12 +59,36 @@ extension Translator {
         }
         let qualified = self.qualifyTypes(in: query)
         defer { for type in qualified { type.restore() } }
-        let result = pg_deparse(query)
-        defer { pg_query_free_deparse_result(result) }
-        guard result.error == nil else { return nil }
-        return SQLPiece.all(in: text(result.query)).map { piece in
+        guard let source = self.withFixedMoments({ TreeText.of(query) }) else { return nil }
+        return SQLPiece.all(in: source).map { piece in
             qualified.first { quoted($0.placeholder) == piece.text }?.name ?? piece.text
         }.joined()
+    }
+
+    /// Remembers the moment that a constant of a definition has meant in the session's time zone.
+    func noteMoment(_ value: Expression, of node: Node) {
+        guard self.definesSchema || self.storesQuery, !self.zone.isUTC else { return }
+        let constant = node.cast.arg ?? node
+        guard constant.constantText != nil else { return }
+        let stored = value.type == .timestamptz ? content(ofLiteral: value.sql) : nil
+        // Infinity is the same everywhere.
+        self.fixedMoments[constant] = stored?.first?.isNumber == true ? stored.map { $0 + "+00" } : nil
+    }
+
+    /// Writes those moments into the tree while `body` runs, as a source is read in other time zones.
+    private func withFixedMoments(_ body: () -> String?) -> String? {
+        let given = self.fixedMoments.map { constant, moment in
+            let field = constant.constantNode.sval!
+            defer { field.pointee.sval = strdup(moment) }
+            return (field: field, text: field.pointee.sval)
+        }
+        defer {
+            for (field, text) in given {
+                free(field.pointee.sval)
+                field.pointee.sval = text
+            }
+        }
+        return body()
     }
 
     /// A type's name in the tree, which a placeholder has replaced.

@@ -71,21 +71,26 @@ struct Obstacles {
         if column.isLoose, !column.type.isMoment { return "it has no type that PostgreSQL knows" }
         let isRowNumber = table.key == [column.name] && stored.type.uppercased() == "INTEGER" && table.hasRowID
         guard isRowNumber, table.givenKey == nil, !table.isAutoIncrement else { return nil }
-        return "SQLite numbers it without a sequence: add an identity to it"
+        return """
+            SQLite numbers it without a sequence: change its type to bigint, and add an identity that starts after its \
+            highest value
+            """
     }
 
     private mutating func examine(view name: String, _ view: Schema.Table) {
         let materialized = MaterializedView.table(of: name)
         guard materialized != nil || !name.hasSuffix(".") else { return }
         let object = "view \(materialized ?? name)"
-        let statement = "CREATE VIEW v AS " + QualifiedName.spread(Schema.query(ofView: view.definition))
-        guard let translation = try? PostgresLanguage.translate(statement, self.schema), case .run = translation.action
-        else {
-            return self.add(object, "it is stored without its source, or in SQLite's dialect: create it again")
+        let stored = StoredView(name: name, definition: view.definition)
+        guard let translation = stored.translation(in: self.schema) else {
+            let reason = "it is in SQLite's dialect, or has lost its source when what it reads was renamed"
+            return self.add(object, "\(reason): create it again")
         }
-        let hasSource = ViewSource.taken(from: view.definition).source != nil
-        let advice =
-            hasSource ? "" : " (the view has no source, as after the renaming of what it reads: create it again)"
-        self.add(object, translation.warnings.first.map { $0 + advice })
+        var legacy = self.schema
+        legacy.downgrade()
+        guard stored.isTranslation(in: self.schema) || stored.isTranslation(in: legacy) else {
+            return self.add(object, "its stored source may no longer mean what it runs: create it again")
+        }
+        self.add(object, translation.warnings.first)
     }
 }

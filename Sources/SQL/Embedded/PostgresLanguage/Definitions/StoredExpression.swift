@@ -39,15 +39,32 @@ package struct StoredExpression: Hashable {
     }
 
     private func source(in schema: Schema) -> String? {
-        // An operation has its brackets, as in PostgreSQL's catalog.
-        let isGenerated = if case .generated = self.role { true } else { false }
-        if let source = SourceNote.source(in: self.sql) {
-            return isGenerated || self.sql.startsExactly(with: "(") ? "(\(source))" : source
+        if let source = SourceNote.source(in: self.sql) { return self.needsBrackets(source) ? "(\(source))" : source }
+        return self.releasedSource(in: schema) ?? self.translatedBack(in: schema)
+    }
+
+    /// Release 0.9.0 noted a generated column's source as a view's, and may have dropped brackets from it.
+    private func releasedSource(in schema: Schema) -> String? {
+        guard case .generated = self.role else { return nil }
+        let (rest, source) = ViewSource.taken(from: self.sql.replacingExactly("*/", with: "*/ AS ", maxReplacements: 1))
+        guard let source else { return nil }
+        var legacy = schema
+        legacy.downgrade()
+        let translations = [legacy, schema].compactMap { self.translation(of: source, in: $0, checksOverflow: true) }
+        return translations.contains { rest.isExactly(" AS " + $0.sql) } ? "(\(source))" : nil
+    }
+
+    /// An operation has them, as in PostgreSQL's catalog. Clients put a default after `DEFAULT` as it is, where the grammar
+    /// takes only some expressions.
+    private func needsBrackets(_ source: String) -> Bool {
+        if self.sql.startsExactly(with: "(") { return true }
+        switch self.role {
+        case .condition, .key: return false
+        case .generated: return true
+        case .defaultValue:
+            let column = try? PostgresLanguage.parse("CREATE TABLE t (c int DEFAULT \(source))") { _ in true }
+            return column == nil
         }
-        // Release 0.9.0 noted a generated column's source as a view's.
-        let asView = self.sql.replacingExactly("*/", with: "*/ AS ", maxReplacements: 1)
-        if isGenerated, let source = ViewSource.taken(from: asView).source { return "(\(source))" }
-        return self.translatedBack(in: schema)
     }
 
     private func translatedBack(in schema: Schema) -> String? {
@@ -66,12 +83,14 @@ package struct StoredExpression: Hashable {
         return nil
     }
 
-    private func translation(of source: String, in schema: Schema) -> (sql: String, warnings: [String])? {
+    private func translation(of source: String, in schema: Schema, checksOverflow: Bool = false)
+        -> (sql: String, warnings: [String])?
+    {
         try? PostgresLanguage.parse("SELECT WHERE " + source) { root -> (sql: String, warnings: [String])? in
             guard let node = try root.asSelect.where_clause, let table = schema.tables[self.table] else { return nil }
             let translator = Translator(schema, in: .utc)
             translator.definesSchema = true
-            translator.checksOverflow = false
+            translator.checksOverflow = checksOverflow
             let columns = table.columns.map { OutputColumn(name: $0.name, type: $0.type.withoutPrecision) }
             translator.scopes = [[Translator.Relation(name: self.table, columns: columns)]]
             let sql =
@@ -106,7 +125,7 @@ package struct StoredExpression: Hashable {
 package struct IndexDefinition {
     private enum Key {
         case column(String)
-        /// With what follows it: nothing, or its direction.
+        /// With what follows it, such as its direction.
         case expression(StoredExpression, String)
     }
 
@@ -119,11 +138,13 @@ package struct IndexDefinition {
         self.keys = TableDefinition.tokens(TableDefinition.inner(list)).split(separator: ",").map { key in
             let hasDirection = ["ASC", "DESC"].contains(key.last?.uppercased())
             let value = key.dropLast(hasDirection ? 1 : 0).filter { !$0.startsExactly(with: "/*") }
+            let options = IndexNotes.options(among: Array(key)) ?? (hasDirection ? key.last : nil)
+            let ending = options.map { " " + $0 } ?? ""
             guard value.count > 1 || value.first?.startsExactly(with: "(") == true else {
-                return .column(key.joined(separator: " "))
+                return .column(identifier(TableDefinition.plain(value.first ?? "")) + ending)
             }
             let text = value.count == 1 ? TableDefinition.inner(value[0]) : value.joined(separator: " ")
-            return .expression(StoredExpression(text, as: .key, of: table), hasDirection ? " " + key.last! : "")
+            return .expression(StoredExpression(text, as: .key, of: table), ending)
         }
         let condition = Array(tokens.dropFirst(2))
         // A note needs brackets around it, or SQLite would not keep it.
@@ -158,5 +179,15 @@ extension TableDefinition {
         let clauses = self.columns.first { $0.name == column }?.constraints ?? []
         return clauses.filter { $0.kind == .other }.flatMap(\.tokens).first { $0.startsExactly(with: "(") }.map(
             Self.inner)
+    }
+
+    mutating func setGeneration(of column: String, to expression: String) {
+        guard let place = self.columns.firstIndex(where: { $0.name == column }) else { return }
+        self.columns[place].constraints = self.columns[place].constraints.map { clause in
+            guard clause.kind == .other else { return clause }
+            var clause = clause
+            clause.tokens = clause.tokens.map { $0.startsExactly(with: "(") ? "(\(expression))" : $0 }
+            return clause
+        }
     }
 }

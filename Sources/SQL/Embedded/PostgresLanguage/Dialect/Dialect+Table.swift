@@ -14,7 +14,7 @@ extension Dialect {
         ^: numeric, numeric; float8, float8
         |/ ||/: float8
         & | #: int2, int2; int4, int4; int8, int8
-        << >>: int4, int4; int8, int4
+        << >>: int2, int4; int4, int4; int8, int4
         ~: int2; int4; int8
         + -: date, int4; date, interval; timestamp, interval; timestamptz, interval; time, interval; interval, interval
         +: int4, date; date, time; interval, date; interval, timestamp; interval, timestamptz; interval, time
@@ -192,7 +192,6 @@ extension Dialect {
 
     static let absentOperators = """
         ^@ ~<~ ~<=~ ~>~ ~>=~ @@: text, text
-        << >>: int2, int4
         @@ @?: jsonb, text
         +: time, date; date, timetz; timetz, date; timetz, interval; interval, timetz; time, timestamp; time, timestamptz
         + -: timestamp, time; timestamptz, time; inet, int8
@@ -229,6 +228,7 @@ extension Dialect {
         = <>: json, json; json, jsonb; jsonb, json; xml, xml
         + - * / %: text, float8; float8, text; bool, float8; float8, bool; bool, bool
         %: float8, float8
+        -: text
         & | # << >>: numeric, numeric
         + -: date, int8
         +: int8, date
@@ -236,12 +236,16 @@ extension Dialect {
         ~~ !~~ ~~* !~~* ~ !~ ~* !~*: printed, printed
         -> ->>: json, int8; jsonb, int8
         @> <@: json, json; json, jsonb; jsonb, json; jsonb, text; text, jsonb; text, text; anyarray, text
+        &&: anyarray, text
         ?: json, text; text, text
         """
 
     static let toleratedFunctions = """
         abs round ceil ceiling floor sqrt: text
+        round trunc: text, int4
         mod log: float8, float8
+        string_agg: bool, text
+        jsonb_set jsonb_insert: jsonb, text[], float8; jsonb, text[], float8, bool
         min max: macaddr; any, any...
         date: any...
         """
@@ -262,6 +266,17 @@ extension Dialect {
         int2 int4 int8 numeric float4 float8: json; jsonb
         inet macaddr: text
         """
+
+    /// Drivers declare a parameter as a text or as bytes if they do not know its type, as for a NULL. Where a statement
+    /// fits the table only without such declarations, the parameters are cast to the types that their places ask for.
+    static func isConvertible(parameterOf type: DialectType) -> Bool {
+        type == .scalar(.text) || type == .scalar(.bytea)
+    }
+
+    /// The constant 0 stands for no length of time, or for a time before all others.
+    static func takesZero(_ type: DialectType) -> Bool {
+        [.scalar(.interval), .scalar(.date), .scalar(.timestamp), .scalar(.timestamptz)].contains(type)
+    }
 
     /// SQLite's own. Those of the translator, which begin with `pg_`, are tolerated too: dumps of 0.9.0 call them.
     static let toleratedFunctionsByName = """

@@ -146,7 +146,8 @@ enum Dialect {
         let bases = linked.compactMap { $0.0.base }
         guard let first = bases.first, let other = bases.first(where: { $0 != first }) else { return .implemented }
         if !needsSame, bases.allSatisfy({ self.haveCommonType(first, $0) }) { return .implemented }
-        return first.isNumber && other.isNumber || first == .text || other == .text ? .tolerated : nil
+        let areNumbers = [first, other].allSatisfy { $0.isNumber || $0 == .bool && !hasArray && !needsSame }
+        return areNumbers || first == .text || other == .text ? .tolerated : nil
     }
 
     /// PostgreSQL prefers text, and otherwise the widest type, if all that are possible are of one category.

@@ -14,8 +14,12 @@ struct GateRecord {
     var hasLooseValues = false
     /// The names of the result columns of the queries under way, in lower case.
     var aliases: Set<String> = []
+    /// The ORDER BY of a UNION or its like is being translated.
+    var sortsCompound = false
     /// It has a name of a column that only SQLite checks.
     var leavesNames = false
+    /// The parameters that the client has declared as texts, if the statement fits the table only without that.
+    var textParameters: [Int: PostgresType] = [:]
     /// An error is on its way out, and the innermost expression has judged it.
     var hasJudgedFailure = false
     private(set) var warnings: [String] = []
@@ -193,7 +197,9 @@ extension Translator {
         switch Dialect.verdict(onOperator: name == "!=" ? "<>" : name, types) {
         case .implemented, .ambiguous: return false
         case .absent: throw LanguageError.unsupported("operator \(Self.described(name, types))")
-        case .nonexistent: throw LanguageError.noOperator(Self.described(name, types))
+        case .nonexistent:
+            if self.toleratesZero(right, for: left.type) || self.toleratesZero(left, for: right.type) { return false }
+            throw LanguageError.noOperator(Self.described(name, types))
         case .tolerated: break
         }
         let isMixed = types.contains(.scalar(.text)) && types.contains(where: \.isNumber)
@@ -206,6 +212,33 @@ extension Translator {
     }
 
     // MARK: Places that ask for a type
+
+    /// - Parameter type: the one that the client has declared, or else the one that the parameter's place asks for.
+    func parameter(_ number: Int, as type: PostgresType?) -> Expression {
+        guard let declared = self.gate.textParameters[number], let type, DialectType(type) != DialectType(declared)
+        else {
+            return Expression("?\(number)", type)
+        }
+        self.tolerate("a parameter of type \(declared.description) as a value of type \(type.description)")
+        return self.cast(Expression("CAST(?\(number) AS TEXT)", .text), to: type)
+    }
+
+    /// Whether a value is a 0 that may stand for one of another type. If so, the client is warned.
+    func toleratesZero(_ value: Expression, for type: PostgresType?) -> Bool {
+        guard value.sql == "0", value.type == .int4, let type, Dialect.takesZero(DialectType(type)) else {
+            return false
+        }
+        self.tolerate("0 as a value of type \(type.description)")
+        return true
+    }
+
+    /// A column whose type is stored as text takes values of other types. To drivers, its parameters are texts.
+    func noteStoring(_ value: Expression, as type: PostgresType) {
+        let (given, wanted) = (DialectType(value.type), DialectType(type))
+        let isStoredAsText = type.enumeration != nil || type.storedAsText != nil && !type.isArray
+        guard isStoredAsText, given.base != nil, given != wanted, !value.sql.startsExactly(with: "?") else { return }
+        self.tolerate("a value of type \(given.description) in a column of type \(wanted.description)")
+    }
 
     /// A condition.
     func truth(_ node: Node) throws -> Expression {

@@ -27,7 +27,9 @@ extension Translator {
             return try self.column(column.name, of: table == nil ? nil : relation.name)
         }
         let isRowNumber = Self.rowNumbers.contains(name.lowercased()) && relations.contains { !$0.table.isEmpty }
-        if isRowNumber || table == nil && self.gate.aliases.contains(name.lowercased()) {
+        // SQLite sorts a UNION by the column that one of its parts has written in the same way.
+        let isOfResult = table == nil ? self.gate.aliases.contains(name.lowercased()) : self.gate.sortsCompound
+        if isRowNumber || isOfResult {
             self.tolerate("the name \(shown) in this place")
             return asWritten
         }

@@ -42,6 +42,7 @@ enum Keywords {
             words.append(word)
             guard self.unfinished.contains(word) else { break }
         }
-        return words.joined(separator: " ")
+        // Other forms of the same ALTER may be supported.
+        return (words.first == "ALTER" ? "this form of " : "") + words.joined(separator: " ")
     }
 }

@@ -32,6 +32,9 @@ extension Translator {
         }
         guard let table = self.schema.tables[name], let definition = TableDefinition(table.definition) else {
             if statement.missing_ok != 0 { return Statement(skipping: tag) }
+            guard self.kind(of: name) == nil else {
+                throw LanguageError.unsupported("this change of a view or an index")
+            }
             throw LanguageError("42P01", "relation \"\(name)\" does not exist")
         }
         self.scopes.append([])
@@ -294,6 +297,7 @@ extension Translator {
         }
         let keyChecks = TableDefinition.clauses(Self.check(quoted(name), type, isOwnKey: true) ?? "")
         var (isOwnKey, hasDefault) = (false, false)
+        if table.key == [name], table.hasRowID { alteration.definition.normalizeRowNumber(name) }
         try alteration.change(name) { column in
             hasDefault = column.constraints.contains { $0.kind == .defaultValue }
             column.constraints.removeAll { $0.isTypeCheck || $0.tokens.first?.uppercased() == "COLLATE" }

@@ -158,9 +158,9 @@ extension Translator {
             try self.change(name) { column in
                 column.constraints.removeAll { $0.kind == .defaultValue }
                 if let value { column.constraints += TableDefinition.clauses("DEFAULT \(value)") }
-                wasNumbered = column.constraints.contains { $0.tokens.last == "AUTOINCREMENT" }
+                wasNumbered = column.constraints.contains { $0.tokens.last?.uppercased() == "AUTOINCREMENT" }
                 for at in column.constraints.indices {
-                    column.constraints[at].tokens.removeAll { $0 == "AUTOINCREMENT" }
+                    column.constraints[at].tokens.removeAll { $0.uppercased() == "AUTOINCREMENT" }
                 }
             }
             guard wasNumbered else { return }

@@ -25,7 +25,10 @@ extension Translator {
     func comparable(_ values: [Expression], isSorting: Bool = false) -> [String] {
         let types = values.compactMap(\.type)
         let keyed = types.first { isSorting ? $0.sortsByKey : $0.hasSeveralForms || $0 == PostgresType(.timetz) }
-        if let keyed { return values.map { $0.sql == "NULL" ? $0.sql : Self.sorting(Expression($0.sql, keyed)) } }
+        if let keyed {
+            let operands = values.map { self.takesSessionOffset($0.type, as: keyed) ? self.cast($0, to: keyed) : $0 }
+            return operands.map { $0.sql == "NULL" ? $0.sql : Self.sorting(Expression($0.sql, keyed)) }
+        }
         if types.contains(where: \.isCaseless), types.allSatisfy(\.isText) {
             return values.map { "\($0.sql) COLLATE NOCASE" }
         }

@@ -14,6 +14,7 @@ extension Translator {
         var result = try self.nested { try self.admitted(node) { try self.translate(node, expected) } }
         try self.spend(bytes: result.sql.utf8.count)
         if !isOutermost || !self.selecting.isEmpty { self.note(result, of: node, wasUnknown: wasUnknown) }
+        self.noteMoment(result, of: node)
         // A leaf costs nothing, and the type of a parameter may become known later.
         let isLeaf =
             node.isParameter || node.kind == PG_QUERY__NODE__NODE_A_CONST
@@ -41,7 +42,7 @@ extension Translator {
                 let isNumeric = expected.isNumber && expected.kind == .numeric
                 self.parameters[number] = isNumeric ? .numeric : expected.enumeration != nil ? .text : expected
             }
-            return Expression("?\(number)", (self.parameters[number] ?? expected)?.withoutPrecision)
+            return self.parameter(number, as: (self.parameters[number] ?? expected)?.withoutPrecision)
         case PG_QUERY__NODE__NODE_COLUMN_REF: return try self.column(value.column_ref.pointee)
         case PG_QUERY__NODE__NODE_TYPE_CAST:
             let cast = value.type_cast.pointee
@@ -61,7 +62,10 @@ extension Translator {
             // A parameter with the length would not be cut to it.
             let isCut = type.kind == .varchar || type.kind == .bpchar
             let expected = isCut ? PostgresType(type.kind, isArray: type.isArray) : type
-            return self.cast(try self.expression(cast.arg, expecting: expected), to: type)
+            let operand = try self.expression(cast.arg, expecting: expected)
+            var result = self.cast(operand, to: type)
+            result.origin = operand.origin(ofCast: result.sql)
+            return result
         case PG_QUERY__NODE__NODE_A_EXPR: return try self.operation(value.a_expr.pointee)
         case PG_QUERY__NODE__NODE_BOOL_EXPR:
             let expression = value.bool_expr.pointee
@@ -172,7 +176,7 @@ extension Translator {
         case PG_QUERY__NODE__NODE_SET_TO_DEFAULT:
             throw LanguageError("42601", "DEFAULT is not allowed in this context")
         default:
-            throw LanguageError.unsupported("this expression (\(node.kind.rawValue))")
+            throw LanguageError.unsupported("this kind of expression")
         }
     }
 
@@ -251,7 +255,7 @@ extension Translator {
             results[index] = result
             let isCast = node.kind == PG_QUERY__NODE__NODE_TYPE_CAST
             if let found = result.type, result.sql != "NULL" || isCast && found.isNumber {
-                try self.admitMixing(type, found)
+                if !self.toleratesZero(result, for: type) { try self.admitMixing(type, found) }
                 // The wider of two kinds of number.
                 if let present = type, present.isNumber, found.isNumber {
                     type = Self.wider(present, found)

@@ -402,7 +402,7 @@ extension Translator {
         default:
             guard let elements = try self.elements(name, nodes) else { return nil }
             let fields = elements.columns(self.hoist(elements.source))
-            guard fields.count == 1 else { throw LanguageError.unsupported("\(name) in a select list; in FROM it is") }
+            guard fields.count == 1 else { throw LanguageError.unsupported("\(name) outside FROM") }
             return Expression(fields[0].sql, fields[0].type)
         }
     }
@@ -477,6 +477,7 @@ extension Translator {
     func tableFunction(_ name: String, _ nodes: [Node]) throws -> Expression {
         // What tells no type has that of the other end, and would never come to it as a text. A step of moments is an interval.
         let plain = try nodes.map { try self.expression($0) }
+        guard name == "generate_series" else { return try self.series(name, plain) }
         let end = plain.prefix(2).compactMap(\.type).first ?? .int4
         let arguments = try nodes.indices.map { at in
             guard plain[at].type == nil, nodes[at].isParameter || nodes[at].constantText != nil else {

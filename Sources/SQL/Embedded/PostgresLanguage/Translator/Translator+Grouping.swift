@@ -39,20 +39,18 @@ extension Translator {
         (self.scopes.last ?? []).contains { $0.columns?.contains { $0.name == name } ?? true }
     }
 
+    /// With a table's primary key all its columns are known.
+    func groupsByKey(of relation: Relation) -> Bool {
+        let key = self.schema.tables[relation.table]?.key ?? []
+        let places = key.map { column in relation.columns?.firstIndex { $0.name == column } }
+        return !key.isEmpty
+            && places.allSatisfy { $0.map { self.grouping.keys.contains(relation.sql(of: $0)) } ?? false }
+    }
+
     func checkGrouping(_ statement: PgQuery__SelectStmt) throws {
         guard statement.n_group_clause > 0 || statement.having_clause != nil || self.grouping.isGathered else { return }
-        for (relation, name) in self.grouping.columns {
-            // With a table's primary key all its columns are known.
-            let key = self.schema.tables[relation.table]?.key ?? []
-            let isKnown =
-                !key.isEmpty
-                && key.allSatisfy { column in
-                    relation.columns?.firstIndex { $0.name == column }.map {
-                        self.grouping.keys.contains(relation.sql(of: $0))
-                    }
-                        ?? false
-                }
-            guard !isKnown else { continue }
+        self.noteDependentColumns(of: statement)
+        for (relation, name) in self.grouping.columns where !self.groupsByKey(of: relation) {
             throw LanguageError(
                 "42803",
                 "column \"\(relation.name).\(name)\" must appear in the GROUP BY clause or be used in an aggregate function"

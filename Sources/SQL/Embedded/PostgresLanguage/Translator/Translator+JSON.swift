@@ -142,7 +142,7 @@ extension Translator {
                 "pg_json_\(name.dropFirst(6))(\(try argument(0)), \(try argument(1, texts)), \(try argument(2)), \(flag))",
                 type)
         case "jsonb_strip_nulls", "json_strip_nulls":
-            guard isBinary else { throw LanguageError.unsupported("json_strip_nulls (jsonb_strip_nulls is)") }
+            guard isBinary else { throw LanguageError.unsupported("json_strip_nulls, unlike jsonb_strip_nulls,") }
             return Expression("pg_json_strip(\(try argument(0)))", type)
         case "jsonb_pretty": return Expression("jsonb_pretty(\(try argument(0)))", .text)
         default: return nil

@@ -97,7 +97,8 @@ extension Translator {
         let schema = schema.isEmpty ? self.home(of: name) : schema
         if schema == "public", self.schema.hidden.contains(name) { self.namesHidden = true }
         if schema == "pg_temp" { self.namesTemporary = true }
-        return QualifiedName.full(schema, name)
+        let full = QualifiedName.full(schema, name)
+        return ShortName.relation(shownAs: full, in: self.schema) ?? full
     }
 
     /// The first schema of the path that has a relation; the session's own come first, unless the path says where.

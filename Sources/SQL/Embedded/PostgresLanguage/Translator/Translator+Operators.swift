@@ -88,7 +88,7 @@ extension Translator {
         let constants = nodes.dropFirst().filter { $0.kind != PG_QUERY__NODE__NODE_COLUMN_REF }
         let isRounded =
             try isList && subject.type == PostgresType(.float4) && constants.count > 1
-            && constants.allSatisfy { try self.expression($0).type?.kind != .float8 }
+            && constants.allSatisfy { try self.expression($0).type.map { $0.isNumber && $0.kind != .float8 } ?? true }
         let items = try nodes.dropFirst().map { node -> Expression in
             let item = try self.expression(node, expecting: subject.type)
             return isRounded && node.kind != PG_QUERY__NODE__NODE_COLUMN_REF
@@ -128,8 +128,8 @@ extension Translator {
         let value = try self.expression(operand)
         switch name {
         // Two of them side by side would begin a comment.
-        case "-" where value.type == PostgresType(.interval):
-            return Expression("pg_times(\(value.sql), -1)", value.type)
+        case "-" where value.type == PostgresType(.interval) || value.type == PostgresType(.time):
+            return Expression("pg_times(\(value.sql), -1)", PostgresType(.interval))
         case "-": return self.negated(value)
         case "+": return value
         case "~": return Expression("(~\(value.sql))", value.type)
@@ -168,9 +168,11 @@ extension Translator {
                 return Expression("(\(left.sql) \(name) (\(right.sql) & 63))", left.type)
             }
             let shifted = "(\(left.sql) \(name) (\(right.sql) & 31))"
-            return Expression(
-                name == ">>" ? shifted : "((((\(shifted) & 4294967295) + 2147483648) & 4294967295) - 2147483648)",
-                left.type)
+            guard name == "<<" else { return Expression(shifted, left.type) }
+            // The bits that leave the type are lost, and the highest one that stays is the sign.
+            let sign = left.type?.kind == .int2 && !self.writesLegacyForms ? 1 << 15 : 1 << 31
+            let mask = 2 * sign - 1
+            return Expression("((((\(shifted) & \(mask)) + \(sign)) & \(mask)) - \(sign))", left.type)
         case "&", "|":
             let (left, right) = try self.pair(leftNode, rightNode)
             return Expression("(\(left.sql) \(name) \(right.sql))", Self.common(left.type, right.type))

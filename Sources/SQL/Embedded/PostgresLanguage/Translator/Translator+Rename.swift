@@ -6,6 +6,11 @@ extension Translator {
     func rename(_ statement: PgQuery__RenameStmt) throws -> Statement {
         let name = self.name(statement.relation.pointee)
         let new = text(statement.newname)
+        let isOfTable = [PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN, PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT]
+            .contains(statement.rename_type)
+        if isOfTable, statement.missing_ok != 0, self.kind(of: name) == nil {
+            return Statement(skipping: "ALTER TABLE")
+        }
         switch statement.rename_type {
         case PG_QUERY__OBJECT_TYPE__OBJECT_TABLE, PG_QUERY__OBJECT_TYPE__OBJECT_SEQUENCE,
             PG_QUERY__OBJECT_TYPE__OBJECT_VIEW, PG_QUERY__OBJECT_TYPE__OBJECT_INDEX:

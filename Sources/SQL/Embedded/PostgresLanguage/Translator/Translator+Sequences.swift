@@ -61,7 +61,8 @@ package struct NumberSequence {
     /// A default that draws from a sequence, as PostgreSQL has it.
     package static func shown(_ defaultValue: String, path: [String]) -> String {
         guard let name = self.drawn(by: defaultValue) else { return defaultValue }
-        return "nextval(\(literal(QualifiedName.shown(name, path: path)))::regclass)"
+        let shown = QualifiedName.shown(ShortName.ofRelation(name), path: path)
+        return "nextval(\(literal(shown))::regclass)"
     }
 
     /// The relation that a text names.
@@ -204,9 +205,7 @@ extension Translator {
 
     /// What begins a table's numbers anew.
     func restarts(of table: String) -> [String] {
-        let columns = self.schema.tables[table]?.columns ?? []
-        let isNumbered = self.schema.tables[table]?.isAutoIncrement ?? false
-        let own = isNumbered ? columns.filter { $0.keyPlace == 1 }.map { NumberSequence.name(table, $0.name) } : []
+        let own = self.schema.tables[table]?.keySequences(of: table) ?? []
         return (own + self.sequences(of: table)).map { "SELECT setval(\(literal(quoted($0))), NULL, 0)" }
     }
 
@@ -233,10 +232,7 @@ extension Translator {
 
     /// What would be in the sequence of a key that SQLite numbers.
     func ownSequence(_ name: String) -> Query? {
-        let table = self.schema.tables.first { table in
-            table.value.isAutoIncrement
-                && table.value.columns.contains { $0.keyPlace == 1 && NumberSequence.name(table.key, $0.name) == name }
-        }
+        let table = self.schema.tables.first { $0.value.keySequences(of: $0.key).contains(name) }
         guard let table else { return nil }
         let count = self.schema.keyCount(of: table.key) + " AND seq > 0"
         return Query(
@@ -261,6 +257,14 @@ extension Translator {
         let named = try node.constantText.map(self.named) ?? self.expression(node, expecting: .text).sql
         let rest = try nodes.dropFirst().map { try self.expression($0).sql }
         return Expression("\(name)(\(([named] + rest).joined(separator: ", ")))", .int8)
+    }
+}
+
+extension Schema.Table {
+    /// The name of the sequence of a key that SQLite numbers, or none.
+    func keySequences(of table: String) -> [String] {
+        guard self.isAutoIncrement else { return [] }
+        return self.columns.filter { $0.keyPlace == 1 }.map { NumberSequence.name(table, $0.name) }
     }
 }
 

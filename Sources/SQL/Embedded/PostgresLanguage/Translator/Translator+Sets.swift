@@ -107,7 +107,11 @@ extension Translator {
             return try self.query(from: "\(with) SELECT * FROM \(Self.rowsName)", columns, groups: nil, sortedBy: order)
         }
         self.scopes.append([Relation(name: "", columns: columns)])
-        defer { self.scopes.removeLast() }
+        self.gate.sortsCompound = true
+        defer {
+            self.scopes.removeLast()
+            self.gate.sortsCompound = false
+        }
         return Query(sql: sql + (try self.order(order, leading: " ")), columns: columns)
     }
 

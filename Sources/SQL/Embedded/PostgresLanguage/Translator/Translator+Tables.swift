@@ -68,7 +68,7 @@ extension Translator {
         }
         parts += copiedConstraints
         guard !isTemporary || sequences.isEmpty else {
-            throw LanguageError.unsupported("a numbered column of a temporary table, but its key,")
+            throw LanguageError.unsupported("numbering a temporary table's column that is not its key")
         }
         for constraint in constraints {
             if hasOwnKey, constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY { continue }
@@ -128,8 +128,11 @@ extension Translator {
         let (rows, columns) = (result.sql.removeLast(), result.columns)
         let source = self.source(of: node).map { ViewSource.note($0, of: rows) } ?? ""
         let view = quoted(MaterializedView.source(of: name))
+        let given = strings(into.col_names, into.n_col_names)
+        let names = given + (columns ?? []).dropFirst(given.count).map(\.name)
+        let list = given.isEmpty ? "" : " (\(names.map(quoted).joined(separator: ", ")))"
         result.sql += [
-            "CREATE VIEW \(view)\(self.note(of: columns))\(source) AS \(rows)",
+            "CREATE VIEW \(view)\(list)\(self.note(of: columns))\(source) AS \(rows)",
             into.skip_data != 0 ? "SELECT 1 WHERE 0" : "INSERT INTO \(quoted(name)) SELECT * FROM \(view)",
         ]
         result.columns = []
@@ -472,8 +475,11 @@ extension Translator {
             names.append(element.expr == nil ? text(element.name) : "expr")
             let expression = try element.expr.map { self.sourced(try self.expression($0).sql, from: $0) }
             let sql = expression.map { "(\($0))" } ?? quoted(text(element.name))
-            return sql + (element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DESC ? " DESC" : "")
+            let note = self.schema.isCurrent ? IndexNotes.note(options: element) : ""
+            return note + sql + (element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DESC ? " DESC" : "")
         }
+        let types = names.compactMap { self.schema.tables[table]?.column($0)?.type }
+        let method = self.schema.isCurrent ? IndexNotes.note(method: text(statement.access_method), for: types) : ""
         let given = text(statement.idxname)
         let taken = Set(self.schema.tables.values.flatMap(\.indexes.keys))
         let own = "\(table)_\(names.joined(separator: "_"))_idx"
@@ -483,7 +489,7 @@ extension Translator {
             : taken.contains(own) ? (1...).lazy.map { "\(own)\($0)" }.first { !taken.contains($0) }! : own
         var sql =
             "CREATE \(statement.unique != 0 ? "UNIQUE " : "")INDEX \(statement.if_not_exists != 0 ? "IF NOT EXISTS " : "")"
-        sql += "\(quoted(name)) ON \(quoted(table)) (\(parts.joined(separator: ", ")))"
+        sql += "\(quoted(name)) ON \(quoted(table)) (\(method)\(parts.joined(separator: ", ")))"
         if let condition = statement.where_clause {
             let stored = self.sourced(try self.truth(condition).sql, from: condition)
             sql += " WHERE " + (stored.hasSuffix("*/") ? "(\(stored))" : stored)

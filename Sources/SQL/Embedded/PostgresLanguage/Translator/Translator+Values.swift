@@ -134,6 +134,10 @@ extension Translator {
         if type.kind == .timetz, value.type?.kind == .timestamptz {
             return Expression("pg_cast(substr(\(self.cast(value, to: .text).sql), 12), 'timetz')", type)
         }
+        if self.takesSessionOffset(value.type, as: type) {
+            let offset = "ltrim(substr(pg_shown(pg_now()), 20), '.0123456789')"
+            return Expression("pg_cast(\(value.sql) || \(offset), 'timetz')", type)
+        }
         if self.isZoned {
             if type.kind == .timestamptz { return self.moment(value) }
             if value.type?.kind == .timestamptz {
@@ -183,6 +187,11 @@ extension Translator {
             "\(isHalved ? "pg_decimal_of('round', \(value.sql), 0, 0)" : value.sql), '\(type.castName)'"
         if let length = type.length { arguments += ", \(length), \(type.scale ?? 0)" }
         return Expression("pg_cast(\(arguments))", type)
+    }
+
+    /// A `time` that becomes a `timetz` gets the offset that the session's zone has now.
+    func takesSessionOffset(_ from: PostgresType?, as type: PostgresType?) -> Bool {
+        self.isZoned && from == PostgresType(.time) && type == PostgresType(.timetz)
     }
 
     /// A number as a `numeric`.
@@ -264,6 +273,7 @@ extension Translator {
             return try self.fitted(self.coerce(value, to: PostgresType(type.kind, isArray: true)), to: type)
         }
         guard let from = value.type, value.sql != "NULL" else { return value }
+        self.noteStoring(value, as: type)
         if type.enumeration != nil { return self.cast(value, to: type) }
         if type.isNumber, type.kind == .numeric {
             let digits = content(ofLiteral: value.sql) ?? value.sql
@@ -297,6 +307,7 @@ extension Translator {
         }
         if type == PostgresType(.time), from.kind != .time { return self.cast(value, to: type) }
         if type == PostgresType(.timetz), from.kind == .timestamptz { return self.cast(value, to: type) }
+        if self.takesSessionOffset(from, as: type) { return self.cast(value, to: type) }
         // SQLite would write these in its own way.
         if type.isText, !from.isArray, [.bool, .numeric, .float4, .float8, .timestamptz, .bytea].contains(from.kind) {
             return self.cast(value, to: .text)

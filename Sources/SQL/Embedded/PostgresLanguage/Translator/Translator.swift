@@ -233,6 +233,10 @@ final class Translator {
     /// then translated in another way: without this, each level of nesting would double the work.
     var operands: [Node: [(expected: PostgresType?, result: Expression)]]?
     var gate = GateRecord()
+    /// Nil unless `DependentColumns` asks for them.
+    var dependentColumns: DependentColumns.Names?
+    /// See `noteMoment(_:of:)`.
+    var fixedMoments: [Node: String] = [:]
     /// By the alias of a relation of the catalog in the innermost FROM: SQL for the names of the only tables that it needs.
     var focus: [String: [String]] = [:]
     /// Asked now and then whether the client still waits.
@@ -332,6 +336,12 @@ struct Expression {
         case derived
         /// A column of a table.
         case stored
+    }
+
+    /// SQLite converts the other side of a comparison for its own `CAST` as it does for a column.
+    func origin(ofCast sql: String) -> Origin {
+        if sql == self.sql { return self.origin }
+        return sql == "CAST(\(self.sql) AS TEXT)" ? .derived : .computed
     }
 
     /// It is a column's name, and nothing is computed.

@@ -41,9 +41,7 @@ package enum Constant: Equatable, Sendable {
         case .date, .timestamp, .timestamptz:
             guard let moment = Moment(text, in: type.kind == .timestamptz ? zone : nil) else {
                 guard let endless = Moment.endless(text) else {
-                    guard !text.uppercased().hasSuffix(" BC") else {
-                        throw LanguageError.unsupported("a date before the year 1")
-                    }
+                    if let form = LooseMoment.unsupportedForm(of: text) { throw LanguageError.unsupported(form) }
                     // Three numbers that are no date.
                     let numbers = text.split { "-/ ".contains($0) }.prefix(3).filter { Int($0) != nil }
                     guard numbers.count == 3 else { throw wrong("22007") }

@@ -59,6 +59,30 @@ enum LooseMoment {
         return date + (time.isEmpty ? "" : " " + time) + (zone.isEmpty ? "" : " " + zone)
     }
 
+    /// What PostgreSQL reads in a text that is no moment here, if that can be told.
+    static func unsupportedForm(of text: String) -> String? {
+        guard text.utf8.count < 80 else { return nil }
+        let words = text.split(separator: " ")
+        if words.last?.uppercased() == "BC" { return "a date before the year 1" }
+        let year = text.prefix { $0.isNumber }
+        if (5...7).contains(year.count), Moment("2000" + text.dropFirst(year.count), in: nil) != nil {
+            return "a date after the year 9999"
+        }
+        if words.count > 1, words[0].count == 8, words[1].count == 6, words.prefix(2).joined().allSatisfy(\.isNumber) {
+            return "a time without colons"
+        }
+        let others = words.filter { !self.isZoneAbbreviation($0) }
+        guard others.count == words.count - 1, Moment(others.joined(separator: " "), in: nil) != nil else { return nil }
+        return "the abbreviation of a time zone in a date or time"
+    }
+
+    /// `PST`, or `GMT+8`.
+    private static func isZoneAbbreviation(_ word: Substring) -> Bool {
+        let letters = word.prefix { $0.isUppercase }
+        let offset = word.dropFirst(letters.count)
+        return (3...4).contains(letters.count) && self.month(letters) == nil && "+-".contains(offset.first ?? "+")
+    }
+
     /// Two digits mean a year from 1970 to 2069.
     private static func year(_ text: some StringProtocol) -> String {
         guard text.count == 2, let year = Int(text) else { return String(text) }

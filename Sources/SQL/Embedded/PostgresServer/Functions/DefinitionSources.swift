@@ -15,6 +15,14 @@ final class DefinitionSources {
         return text
     }
 
+    func query(ofView definition: String) -> String {
+        DependentColumns.listed(in: Schema.query(ofView: definition), of: self.schema)
+    }
+
+    func method(ofIndex name: String, on table: String) -> String {
+        IndexNotes.method(of: name, on: self.schema.tables[table])
+    }
+
     func type(of column: String, in table: String) -> PostgresType {
         self.schema.tables[table]?.columns.first { $0.name == column }?.type ?? .text
     }

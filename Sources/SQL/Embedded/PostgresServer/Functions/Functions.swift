@@ -68,7 +68,7 @@ struct Functions {
             return facts.schemas.contains(found.schema) ? found : ("public", name)
         }
         try self.strict(connection, "pg_schema", 1, isConstant: false) { .text(parts($0[0]).schema) }
-        try self.strict(connection, "pg_plain", 1, isConstant: false) { .text(parts($0[0]).name) }
+        try self.strict(connection, "pg_plain", 1, isConstant: false) { .text(ShortName.of(parts($0[0]).name)) }
         try self.strict(connection, "pg_spread", 1) { .text(QualifiedName.spread(Self.text($0[0]))) }
         try self.strict(connection, "pg_index_part", 2) { arguments in
             TableDefinition.part(Self.integer(arguments[1]), ofIndex: Self.text(arguments[0])).map { .text($0) }
@@ -79,7 +79,7 @@ struct Functions {
             .text(NumberSequence.shown(Self.text($0[0]), path: path()))
         }
         try self.strict(connection, "pg_shown_name", 1, isConstant: false) {
-            .text(QualifiedName.shown(Self.text($0[0]), path: path()))
+            .text(QualifiedName.shown(ShortName.ofRelation(Self.text($0[0])), path: path()))
         }
         try self.strict(connection, "pg_key_name", 2) {
             .text(KeyName.of(Self.text($0[0]), definedAs: Self.text($0[1])))
@@ -88,7 +88,12 @@ struct Functions {
             let schema = parts(arguments[0]).schema
             return .integer(schema == "public" ? 2200 : Self.oid("schema " + schema))
         }
-        try self.strict(connection, "pg_view_query", 1) { .text(Schema.query(ofView: Self.text($0[0]))) }
+        try self.strict(connection, "pg_view_query", 1, isConstant: false) {
+            .text(facts.sources.query(ofView: Self.text($0[0])))
+        }
+        try self.strict(connection, "pg_index_method", 2, isConstant: false) {
+            .text(facts.sources.method(ofIndex: Self.text($0[1]), on: Self.text($0[0])))
+        }
         // Ends a statement that has found what must not be: ALTER TABLE with rows that do not fit.
         try connection.define("pg_refuse", arguments: 2, isConstant: false) { arguments in
             throw FunctionError(Self.text(arguments[0]), Self.text(arguments[1]))

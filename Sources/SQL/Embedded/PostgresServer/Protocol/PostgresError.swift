@@ -49,7 +49,8 @@ struct PostgresError: Error {
                 "22P04", "these bytes are no SQLite database with pages of 4096 bytes, a rollback journal and UTF-8",
                 hint: "`kintsugi database import` brings any SQLite file into that form.")
         case let error as ProtocolViolation: self.init("08P01", error.message)
-        case let error as FunctionError: self.init(error.code, error.message)
+        case let error as FunctionError:
+            self.init(error.code, error.message, hint: error.code == "0A000" ? LanguageError.otherKindHint : nil)
         default: self.init("XX000", "\(error)")
         }
     }
@@ -108,7 +109,8 @@ struct PostgresError: Error {
         case .frozen:
             self.init(
                 "25006", "the database takes no writes: `kintsugi space convert` is copying it, or has replaced it",
-                hint: "`kintsugi space list` shows an unfinished conversion. Dropping its space allows writes again.")
+                hint: "If `kintsugi space list` shows an unfinished conversion, dropping its space allows writes again."
+            )
         case .readOnly:
             self.init(
                 "25006", "the database \"postgres\" holds nothing of its own",
@@ -183,7 +185,7 @@ struct PostgresError: Error {
         }
         let text = error.message
         if let own = FunctionError(text) {
-            self.init(own.code, own.message)
+            self.init(own)
             return
         }
         func rest(after prefix: String) -> String? {
@@ -252,7 +254,8 @@ struct PostgresError: Error {
             } else if text == "integer overflow" {
                 self.init("22003", "integer out of range")
             } else if text.hasSuffix("because it is a view") {
-                self.init("55000", text, hint: "Change the table that it reads, or give it an INSTEAD OF trigger.")
+                let hint = "Change the table that it reads, or give it an INSTEAD OF trigger. "
+                self.init("0A000", "writing to a view is not supported", hint: hint + LanguageError.otherKindHint)
             } else if text == "parser stack overflow" || text.hasPrefix("Expression tree is too large") {
                 self.init("54001", "the statement is nested too deeply", hint: LanguageError.otherKindHint)
             } else if text.hasPrefix("there is already ") || text.hasSuffix(" already exists") {

@@ -31,12 +31,7 @@ extension PostgresSession {
         try self.sql.savepoint(savepoint)
         do {
             let (version, schema) = try self.currentSchema()
-            let statement: Statement? =
-                switch renewal {
-                case .view(let text): try PostgresLanguage.translate(text, schema)
-                case .translated(let statement): statement
-                }
-            if let statement {
+            if let statement = renewal.statement(in: schema) {
                 let prepared = Prepared(
                     text: "", types: [:], statement: statement, version: version, columns: [], parameterCount: 0)
                 try self.run(prepared, [], begin: { _ in }, row: { _, _ in })

@@ -5,7 +5,7 @@ import SQLText
 /// Unique constraints that are DEFERRABLE: they hold when a statement, or the transaction, has ended, not for each row. Their
 /// indexes are none that SQLite keeps unique; the rows that were changed are looked at here.
 extension PostgresSession {
-    /// Creates and drops the hidden indexes of the unique indexes that a statement has changed: see `EqualityIndex`.
+    /// Creates and drops the hidden indexes of the indexes that a statement has changed: see `EqualityIndex`.
     func updateEqualityIndexes(after statement: Statement, since before: Schema) throws {
         guard ["CREATE TABLE", "CREATE INDEX", "ALTER TABLE", "ALTER INDEX", "DROP INDEX"].contains(statement.tag),
             self.sql.isWriting

@@ -98,6 +98,12 @@ struct Settings {
         func refuse(_ reason: String) -> PostgresError {
             PostgresError("22023", "invalid value for parameter \"\(name)\": \"\(value ?? "")\"", hint: reason)
         }
+        /// For a value that PostgreSQL takes.
+        func lack(_ reason: String) -> PostgresError {
+            var error = PostgresError(LanguageError.unsupported("the value \"\(value ?? "")\" of \"\(name)\""))
+            error.detail = reason
+            return error
+        }
         guard
             self.values.reduce(value?.utf8.count ?? 0, { $0 + $1.key.utf8.count + $1.value.utf8.count + 64 }) <= 1 << 20
                 || value == nil
@@ -119,11 +125,16 @@ struct Settings {
             where !["utf8", "unicode", "sqlascii"].contains(value.lowercased().filter { $0.isLetter || $0.isNumber }):
                 throw refuse("The server speaks UTF8 alone.")
             case "datestyle" where !["ISO", "ISO, MDY", "ISO,MDY", "ISO, US", "MDY"].contains(value.uppercased()):
-                throw refuse("Dates go out as ISO has them, and come in with the month before the day: ISO, MDY.")
+                let reason = "Dates go out as ISO has them, and come in with the month before the day: ISO, MDY."
+                let words = value.lowercased().split { $0 == "," || $0 == " " }
+                throw words.allSatisfy(Self.dateStyles.contains) ? lack(reason) : refuse(reason)
             // A client that is told "off" escapes backslashes and quotes in a way that the parser does not undo.
             case "standard_conforming_strings" where Constant.bool(value) != true:
-                throw refuse("Backslashes are escapes in E'…' literals only.")
+                let reason = "Backslashes are escapes in E'…' literals only."
+                throw Constant.bool(value) == false ? lack(reason) : refuse(reason)
             case "bytea_output" where !["hex", "escape"].contains(value.lowercased()): throw refuse("hex, or escape")
+            case "intervalstyle" where ["postgres_verbose", "sql_standard"].contains(value.lowercased()):
+                throw lack("Intervals go out in the style postgres, or iso_8601.")
             case "intervalstyle" where !["postgres", "iso_8601"].contains(value.lowercased()):
                 throw refuse("postgres, or iso_8601")
             case "kintsugi.read" where !["linearizable", "stale"].contains(value):
@@ -136,6 +147,10 @@ struct Settings {
         self.values[name] =
             value == nil ? nil : ["client_encoding": "UTF8", "standard_conforming_strings": "on"][name] ?? value
     }
+
+    private static let dateStyles: Set<Substring> = [
+        "iso", "sql", "postgres", "german", "dmy", "mdy", "ymd", "european", "us",
+    ]
 
     /// What is set by now holds from the session's start on.
     mutating func begin() { self.initial = self.values }
