@@ -103,6 +103,8 @@ package enum Feature: Sendable {
     case drivenCopies, messagePieces
     /// Files and readers share a list of extents by a count, and a long list is freed in slices.
     case countedExtents
+    /// A new space of kind `postgres` with the locale `C` gets that, and not `C.UTF-8`.
+    case plainLocale
 
     /// The protocol version that introduced it.
     @inlinable
@@ -127,7 +129,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents:
+            .countedExtents, .plainLocale:
             10
         }
     }

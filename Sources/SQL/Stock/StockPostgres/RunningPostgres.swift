@@ -22,7 +22,7 @@ struct ClusterOutlook: Equatable {
     var knowsRoles = false
     var knowsOperators = false
     var knowsFacts = false
-    var knowsVersion10 = false
+    var knowsPlainLocale = false
     /// The space's `max-disk`.
     var diskQuota: Int?
 }
@@ -206,7 +206,7 @@ final class RunningPostgres {
         view.knowsSickness = self.host.hasAgreed(on: .sickPostgres)
         view.knowsOperators = self.host.hasAgreed(on: .postgresOperators)
         view.knowsFacts = self.host.hasAgreed(on: .ledgerFacts)
-        view.knowsVersion10 = self.host.hasAgreed(on: .installs)
+        view.knowsPlainLocale = self.host.hasAgreed(on: .plainLocale)
         view.knowsRoles = self.host.hasAgreed(on: .postgresRoles)
         view.diskQuota = self.host.diskQuota(of: group)
         let (now, voters) = (Instant.now, self.host.voters)

@@ -66,7 +66,7 @@ struct SpaceChange {
             throw AdminError.refused("too few nodes have the major version of PostgreSQL that wrote its files")
         }
         specification.version = version
-        if specification.locale == Specification.plainLocale, !self.space.shared.value.view.knowsVersion10 {
+        if specification.locale == Specification.plainLocale, !self.space.shared.value.view.knowsPlainLocale {
             specification.locale = nil
         }
         let holders = record.placement(of: specification, in: surroundings)
