@@ -55,6 +55,17 @@ private func time(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: .mil
         #expect(self.wait(bytes: 5 << 20) { _ in 7 }.time(at: time(30_000)) == time(8500))
     }
 
+    @Test func aDiskThatCompletesLargeRequestsInBurstsIsBusyUntilItStops() {
+        var wait = DiskWait()
+        for sample in 1...UInt64(80) {
+            let isBurst = sample <= 40 && sample.isMultiple(of: 4)
+            wait.note(transferred: isBurst ? 8 << 20 : 0, waiters: [7], now: time(250 * sample))
+        }
+        #expect(wait.saturatedAt == time(10_000))
+        // The clock has stood from the first burst until 2 s after the last.
+        #expect(wait.time(at: time(20_000)) == time(9000))
+    }
+
     @Test func aDiskThatCrawlsIsNotMerelyBusy() {
         #expect(self.wait(bytes: 5 << 20) { _ in 7 }.saturatedAt == time(20_000))
         #expect(self.wait(bytes: 100 << 10) { _ in 7 }.saturatedAt == nil)

@@ -7,8 +7,11 @@ package struct DiskWait: Sendable {
     package static let sampleInterval = Nanoseconds.milliseconds(250)
     /// Between two samples. A disk that transfers less does not move.
     private static let leastBytes = 64 << 10
-    /// A sound disk that is merely busy transfers this much within so many samples, and pauses in none.
-    private static let saturation = (samples: 3, bytes: 3 << 20)
+    /// The kernel counts a request when it is complete, and one can have megabytes. So a busy disk shows nothing in some
+    /// samples, and is judged by this many.
+    private static let window = 8
+    /// A sound disk that is merely busy transfers this much in an average sample, in a wait of at least so many.
+    private static let saturation = (bytes: 1 << 20, samples: 3)
     /// A sample stops the clock for no longer, in case no other follows.
     private static let longestStop = Nanoseconds.seconds(2)
 
@@ -21,7 +24,8 @@ package struct DiskWait: Sendable {
 
     package init() {}
 
-    package var isWaiting: Bool { !self.transfers.isEmpty }
+    package var isWaiting: Bool { self.transfers.contains { $0 >= Self.leastBytes } }
+    package var hasWaiters: Bool { !self.waiters.isEmpty }
 
     /// - Parameters:
     ///   - bytes: that the disk has read and written since the last sample.
@@ -29,12 +33,12 @@ package struct DiskWait: Sendable {
     package mutating func note(transferred bytes: Int, waiters: Set<Int32>, now: Instant) {
         self.timeAtSample = self.time(at: now)
         self.sampledAt = now
-        let isWaiting = bytes >= Self.leastBytes && !waiters.isDisjoint(with: self.waiters)
+        let isSameWait = !waiters.isDisjoint(with: self.waiters)
         self.waiters = waiters
-        self.transfers = isWaiting ? (self.transfers + [bytes]).suffix(Self.saturation.samples) : []
-        if self.transfers.count == Self.saturation.samples, self.transfers.reduce(0, +) >= Self.saturation.bytes {
-            self.saturatedAt = now
-        }
+        self.transfers = isSameWait ? (self.transfers + [bytes]).suffix(Self.window) : []
+        guard bytes >= Self.leastBytes, self.transfers.count >= Self.saturation.samples else { return }
+        let average = self.transfers.reduce(0, +) / self.transfers.count
+        if average >= Self.saturation.bytes { self.saturatedAt = now }
     }
 
     package func time(at now: Instant) -> Instant {

@@ -27,7 +27,9 @@ struct DiskSampler {
     }
 
     private func note(transferred bytes: Int) {
-        let waiters = bytes > 0 ? self.waiters : []
+        // An idle copy should cost little, so its processes are not looked at.
+        let isIdle = bytes == 0 && !self.space.shared.quietly { $0.diskWait.hasWaiters }
+        let waiters = isIdle ? [] : self.waiters
         let isSaturated = self.space.shared.quietly { shared in
             let now = Instant.now
             shared.diskWait.note(transferred: bytes, waiters: waiters, now: now)
