@@ -400,6 +400,25 @@ def test_a_dry_run_names_stored_words_and_functions_that_need_a_path(cluster):
 
 
 @with_newer
+def test_a_dry_run_names_the_functions_of_materialized_views_and_statistics(cluster):
+    shop = old_space(cluster, "--copies=1", "--extensions", "unaccent")
+    shop.run("""create function counted() returns int language plpgsql as 'begin return (select count(*) from t); end';
+        create function nested() returns int language sql as 'select 1 from "t"';
+        create function qualified() returns int language sql as 'select public.nested() from public.t';
+        create function unused() returns int language sql as 'select 1 from t';
+        create function plain(text) returns text immutable language plpgsql as 'begin return unaccent($1); end';
+        insert into t values (1); create view totals as select counted(), qualified();
+        create materialized view report as table totals;
+        create table person as select 'a' as name; create statistics names on (plain(name)) from person""")
+    repairs = [obstacle.rpartition(": ")[2] for obstacle in outcome(begin(shop, "--dry-run"))["obstacles"]]
+    needy = ["counted()", "nested()", "plain(text)"]
+    assert repairs == [f"ALTER FUNCTION public.{name} SET search_path = public" for name in needy]
+    shop.run(";".join(repairs))
+    upgrade(shop)
+    shop.run("refresh materialized view report; analyze")
+
+
+@with_newer
 def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
     shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")
     shop.run("create view outdated as select checkpoints_timed from pg_stat_bgwriter; create table odd (f regproc)")

@@ -38,32 +38,68 @@ package enum UpgradeScript {
                 AND prosrc || coalesce(pg_get_function_sqlbody(p.oid), '') ~* 'unaccent|to_tsvector'))
         """
 
-    /// From this version on, `ANALYZE`, `REINDEX` and `CREATE INDEX` call functions without the session's `search_path`.
+    /// From this version on, `ANALYZE`, `REINDEX`, `CREATE INDEX` and `REFRESH MATERIALIZED VIEW` call functions without the
+    /// session's `search_path`.
     package static let versionWithoutPath = 17
 
-    /// For the old server. Each row has a table, the obstacle if a function of its indexes needs the `search_path`, and whether
-    /// that function's source shows the need.
+    /// Of the function `p`: it is a user's, and finds names by its caller's path.
+    private static let borrowsPath = """
+        NOT (SELECT rolsuper FROM pg_authid WHERE oid = p.proowner)
+          AND NOT EXISTS (SELECT FROM unnest(p.proconfig) setting WHERE setting ~* '^search_path=')
+        """
+
+    /// The objects that each index, statistics object and materialized view uses, directly or through views, operators and
+    /// other functions. `analyzed` is the table whose `ANALYZE` uses them.
+    private static let usedWithoutPath = """
+        used (subject, analyzed, class, id) AS (
+          SELECT pg_describe_object(c.tableoid, c.oid, 0), indrelid, c.tableoid, c.oid
+            FROM pg_class c LEFT JOIN pg_index ON indexrelid = c.oid
+            WHERE c.oid >= 16384 AND relkind IN ('i', 'm') AND relpersistence <> 't'
+          UNION SELECT pg_describe_object(tableoid, oid, 0), stxrelid, tableoid, oid FROM pg_statistic_ext
+          UNION SELECT subject, analyzed, further.* FROM used, LATERAL (
+              SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (class, id) AND deptype = 'n'
+                AND refclassid = ANY ('{pg_class, pg_proc, pg_operator}'::regclass[])
+              UNION ALL SELECT tableoid, oid FROM pg_rewrite
+                WHERE class = 'pg_class'::regclass AND ev_class = id AND ev_type = '1'
+              UNION ALL SELECT callee.tableoid, callee.oid
+                FROM pg_proc p, regexp_matches(lower(p.prosrc), '[.]"?([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') word, pg_proc callee
+                WHERE (p.tableoid, p.oid) = (class, id) AND callee.proname = word[1]::name) further
+            WHERE class <> 'pg_proc'::regclass OR (SELECT \(Self.borrowsPath) FROM pg_proc p WHERE p.oid = id))
+        """
+
+    /// Whether the source of `p` names a function, table or type without its schema, and that is not in the catalog. Each table
+    /// has a type of its name. A column of the same name counts too, which costs only a needless `ALTER FUNCTION`.
+    private static let namesWithoutSchema = """
+        EXISTS (SELECT FROM regexp_matches(p.prosrc, '(?<![.[:alnum:]_"])"?([[:alnum:]_]+)"?[[:space:]]*([.(]?)', 'g') word
+          WHERE word[2] <> '.' AND (SELECT bool_and(schema <> 'pg_catalog'::regnamespace) FROM (
+              SELECT pronamespace FROM pg_proc WHERE word[2] = '(' AND proname IN (word[1]::name, lower(word[1])::name)
+              UNION ALL SELECT typnamespace FROM pg_type
+                WHERE typname IN (word[1]::name, lower(word[1])::name) AND (oid >= 16384 OR typnamespace = 'pg_catalog'::regnamespace))
+            found (schema)))
+        """
+
+    /// For the old server. Each row has the table for a `trial` or nothing, the obstacle if a function needs the `search_path`,
+    /// and whether that function's source shows the need.
     ///
     /// - Parameter path: the server's own.
     package static func pathDependents(path: String) -> String {
         """
-        SELECT indrelid::regclass,
-          format('the function of the index %s needs a search_path of its own: ALTER FUNCTION %s SET search_path = %s',
-            min(indexrelid::regclass::text) OVER (PARTITION BY p.oid), p.oid::regprocedure, coalesce(
+        WITH RECURSIVE \(Self.usedWithoutPath)
+        SELECT analyzed::regclass,
+          format('the function of the %s needs a search_path of its own: ALTER FUNCTION %s SET search_path = %s',
+            min(subject) OVER (PARTITION BY p.oid), p.oid::regprocedure, coalesce(
               (SELECT substr(setting, strpos(setting, '=') + 1) FROM pg_db_role_setting, unnest(setconfig) setting
                 WHERE setrole IN (0, '\(Role.owner)'::regrole) AND setting ~* '^search_path='
                   AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
                 ORDER BY setrole DESC, setdatabase DESC LIMIT 1), \(literal(path)))),
-          EXISTS (SELECT FROM regexp_matches(lower(prosrc), '(?<![.[:alnum:]_])([[:alnum:]_]+)[(]', 'g') word
-            WHERE (SELECT bool_and(pronamespace <> 'pg_catalog'::regnamespace) FROM pg_proc WHERE proname = word[1]::name))
-        FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_depend ON (classid, objid) = (c.tableoid, c.oid)
-          JOIN pg_proc p ON (refclassid, refobjid) = (p.tableoid, p.oid)
-        WHERE relkind = 'i' AND relpersistence <> 't' AND NOT (SELECT rolsuper FROM pg_authid WHERE oid = proowner)
-          AND NOT EXISTS (SELECT FROM unnest(proconfig) setting WHERE setting ~* '^search_path=') ORDER BY 2, 1
+          \(Self.namesWithoutSchema)
+        FROM used JOIN pg_proc p ON (p.tableoid, p.oid) = (class, id)
+        WHERE prokind = 'f' AND prosqlbody IS NULL AND \(Self.borrowsPath) ORDER BY 2, 1
         """
     }
 
-    /// Calls the functions of a table's indexes for some rows. PostgreSQL does that as the table's owner.
+    /// Calls the functions of a table's indexes and statistics for some rows. PostgreSQL does that as the table's owner.
+    /// A materialized view has no such trial, because a refresh would lock it and compute all its rows.
     package static func trial(ofTable table: String) -> String {
         "BEGIN; SET LOCAL lock_timeout = '5s'; SET LOCAL default_statistics_target = 1; ANALYZE \(table)"
     }

@@ -55,7 +55,9 @@ struct UpgradeCheck: Sendable {
         var obstacles: [String] = []
         for row in try sql.rows(of: UpgradeScript.pathDependents(path: path)) where row.count == 3 {
             let (table, obstacle, isEvident) = (row[0], row[1], row[2] == "t")
-            guard obstacle != obstacles.last, try isEvident || self.lacksNames(table, in: sql) else { continue }
+            guard obstacle != obstacles.last, try isEvident || !table.isEmpty && self.lacksNames(table, in: sql) else {
+                continue
+            }
             obstacles.append(obstacle)
         }
         return obstacles
