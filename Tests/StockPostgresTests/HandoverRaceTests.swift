@@ -1,8 +1,8 @@
 import Locking
-import PostgresFailover
 import Replication
 import Testing
 
+@testable import PostgresFailover
 @testable import StockPostgres
 
 struct HandoverRaceTests {
@@ -47,6 +47,19 @@ struct HandoverRaceTests {
         }
         self.handOver(space)
         #expect(space.record.successor == 2 && space.record.slots(missingAt: 2).isEmpty)
+    }
+
+    /// It receives a megabyte a second, until it has all or falls silent.
+    @Test(arguments: [(sentMegabytes: 20, seconds: 19), (sentMegabytes: 8, seconds: 13)])
+    func itWaitsWhileTheSuccessorCatchesUp(sentMegabytes: UInt64, seconds: UInt64) {
+        let space = ScriptedSpace()
+        space.beforeStep = { space in
+            let sent = min(space.now.nanoseconds / .seconds(1), sentMegabytes)
+            let lag = (20 - sent) << 20
+            space.report(1) { $0.lags = [2: CopyReport.Lag(flush: lag, replay: lag)] }
+        }
+        self.handOver(space)
+        #expect(space.record.successor == 2 && space.now.nanoseconds / .seconds(1) == seconds)
     }
 
     @Test func aSecondRequestJoinsTheFirstOrIsRefused() {

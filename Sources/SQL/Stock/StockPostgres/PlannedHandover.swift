@@ -11,6 +11,11 @@ struct PlannedHandover: Sendable {
         checkpoint: Nanoseconds.seconds(60), successor: Nanoseconds.seconds(5), stopping: Nanoseconds.seconds(2)
     )
 
+    /// Clients are held while the successor receives the rest of the WAL, so it first gets all but this much.
+    private static let toleratedFlushLag: LSN = 1 << 20
+    /// From the beginning. It leaves `transfer` time for the handover itself.
+    private static let catchUpLimit = Nanoseconds.seconds(70)
+
     let space: any ManagedSpace
     let record: FailoverRecord
     let successor: Int
@@ -44,6 +49,7 @@ struct PlannedHandover: Sendable {
         let failoverSlots = try? self.space.ask(
             ["CHECKPOINT; SELECT count(*) FROM pg_replication_slots s WHERE to_jsonb(s) ->> 'failover' = 'true'"],
             self.record, keepWaiting)
+        self.awaitWAL { isWanted() && self.space.now - began < Self.catchUpLimit }
         keepWaiting = self.space.within(Self.limit.successor, while: isWanted)
         while keepWaiting() {
             let isReady = self.space.wait(atMost: .milliseconds(50)) { shared in
@@ -52,6 +58,22 @@ struct PlannedHandover: Sendable {
             }
             if isReady { return }
         }
+    }
+
+    /// Waits for as long as the successor catches up, as it does behind a narrow link.
+    private func awaitWAL(_ keepWaiting: KeepWaiting) {
+        var least = self.flushLag(in: self.space.shared.value)
+        while least > Self.toleratedFlushLag, keepWaiting() {
+            let before = least
+            self.space.wait(atMost: Self.limit.successor) { self.flushLag(in: $0) < before || $0.isStopping }
+            least = self.flushLag(in: self.space.shared.value)
+            guard least < before else { return }
+        }
+    }
+
+    private func flushLag(in shared: PostgresSpace.Shared) -> LSN {
+        guard let successor = self.choice(in: shared) else { return 0 }
+        return shared.record.nodes[shared.record.primary]?.lags?[successor]?.flush ?? 0
     }
 
     private func choice(in shared: PostgresSpace.Shared) -> Int? {
