@@ -6,7 +6,7 @@
 #   python       what a virtual environment needs
 #   clients      the client libraries of `make clients`
 #   apps         the frameworks of `make apps`
-#   frameworks   Django and Rails
+#   frameworks   Django, Rails, and the connection pools of Python and Java
 #   systemd      a guest that runs systemd and an NFS server
 #   package      the packaging tools
 set -euo pipefail
@@ -64,7 +64,8 @@ elif [ "${1:-}" = clients ]; then
 elif [ "${1:-}" = apps ]; then
   need python3-venv ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-{cache,queue,redis}
 elif [ "${1:-}" = frameworks ]; then
-  need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg
+  need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg python3-psycopg \
+    python3-psycopg-pool default-jdk-headless libhikaricp-java libpostgresql-jdbc-java
 elif [ "${1:-}" = systemd ]; then
   need user-mode-linux systemd kmod nfs-kernel-server
 elif [ "${1:-}" = tutorial ]; then
