@@ -21,6 +21,8 @@ struct TransferCommand: ParsableCommand {
     private static let patience: UInt64 = 10_000_000_000
     /// Its primary first writes all dirty pages, while it still serves.
     private static let patienceWithPostgres: UInt64 = 90_000_000_000
+    /// Between looks at whether PostgreSQL's successor is still up.
+    private static let lookInterval: UInt64 = 1_000_000_000
 
     func run() throws {
         var view = try self.target.view()
@@ -42,11 +44,16 @@ struct TransferCommand: ParsableCommand {
         if let to, to == before { return self.show(from: before, to: to) }
         let began = monotonicNow()
         lazy var isPostgres = self.space?.postgres != nil
+        var nextLook = Self.lookInterval
         while case let waited = monotonicNow() - began,
             waited < Self.patience || isPostgres && waited < Self.patienceWithPostgres
         {
             if let now = ClusterView.leader(of: self.group, in: view.statuses()), now != before, self.to ?? now == now {
                 return self.show(from: before, to: now)
+            }
+            if waited >= nextLook, isPostgres {
+                nextLook = waited + Self.lookInterval
+                try self.expectSuccessor()
             }
             usleep(20_000)
         }
@@ -54,6 +61,16 @@ struct TransferCommand: ParsableCommand {
             code: 75,
             message:
                 "The group '\(self.group)' was not transferred in time: node \(before) led it, see `kintsugi status`.")
+    }
+
+    /// Throws if the chosen node has failed, and another one serves.
+    private func expectSuccessor() throws {
+        guard let to, let space, let leader = space.leader,
+            space.postgres?.copies.first(where: { $0.node == to })?.state == .down
+        else { return }
+        throw CommandFailure(
+            code: 75,
+            message: "The group '\(self.group)' was not transferred: node \(to) is down, and node \(leader) leads it.")
     }
 
     private var space: SpaceInfo? { try? SpaceCommand.space(named: self.group, self.target) }
