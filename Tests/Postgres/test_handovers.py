@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 from psycopg import errors
-from psycopg.pq import ExecStatus
+from psycopg.pq import ConnStatus, ExecStatus
 
 from harness.nodes import NODES, eventually
 
@@ -20,6 +20,13 @@ FUNCTIONS = """
     create function subscribe() returns void language plpgsql as 'begin listen news; end';
     create function scratch() returns void language plpgsql as 'begin create temp table if not exists t (); end';
     create function learn() returns void language plpgsql as $$ begin execute 'prepare learnt as select 7'; end $$;
+    create function put(key text) returns void language plpgsql as $$ begin
+      perform set_config(key, 'put', false); end $$;
+    create table jobs as select 'set app.' || 'secret = job' as sql;
+    create function work() returns void language plpgsql as 'begin execute (select sql from jobs); end';
+    create function size(name text) returns void language plpgsql as $$ begin
+      if name is null then raise 'the name is not set'; end if;
+      execute format('select count(*) from %I', name); end $$;
     create function demote() returns void language plpgsql as 'begin set role none; end'"""
 # All that a session can have, as one value.
 STATE = """select current_user, current_setting('app.tenant', true), current_setting('app.' || 'mood', true),
@@ -39,6 +46,7 @@ MOVABLE = [
     "select enter('{n}')",
     "select demote()",
     "select learn()",
+    "select size('t')",
     "prepare sum{n} (int) as select $1 + {n}",
     "reset all",
     "discard all",
@@ -49,6 +57,9 @@ BOUND = [
     "select scratch()",
     "declare kept{n} cursor with hold for select 1",
     "select set_config('app.' || 'secret', '{n}', false)",
+    "select put('app.secret')",
+    "select work()",
+    "do $$ begin execute (select sql from jobs); end $$",
     "prepare twice{n} as select 1; insert into t values (-{n})",
 ]
 
@@ -113,6 +124,55 @@ def test_a_session_keeps_all_its_state_or_is_closed(create, user, rounds):
                     assert not set(after[6]) & set(held)
 
 
+def test_a_setting_whose_name_is_only_in_data_closes_only_its_session(shop):
+    shop.run("""create function run(sql text) returns void language plpgsql as 'begin execute sql; end';
+        create function look(name text) returns void language plpgsql as $$ begin execute format('table %I', name); end $$;
+        create table jobs as select 'set app.' || 'secret = 1' as sql""")
+    with sessions(shop, 4) as (innocent, *setters):
+        innocent.execute("select look('t')")
+        setters[0].execute("select run(%s)", ["set app.secret = 1"])
+        setters[1].execute("select run(sql) from jobs")
+        setters[2].execute("do $$ begin execute (table jobs); end $$")
+        hand_over(shop)
+        innocent.execute("select 1")
+        for session in setters:
+            with pytest.raises(errors.AdminShutdown):
+                session.execute("select 1")
+    shop.run("drop function run, look; drop table jobs")
+
+
+def test_an_extensions_setting_outlasts_two_handovers(shop):
+    shop.run("create extension pg_trgm")
+    with shop.connect() as session:
+        session.execute("select set_limit(0.125)")
+        for _ in range(2):
+            hand_over(shop)
+            session.execute("select 1")
+        assert session.execute("select show_limit()").fetchone() == (0.125,)
+    shop.run("drop extension pg_trgm")
+
+
+def test_an_outdated_statement_closes_its_session_only_when_it_is_used(shop):
+    texts = {b"a": b"table wider", b"b": b"insert into gone values (1)", b"c": b"table gone", b"d": b"select 7"}
+    shop.run("create table wider (id int); create table gone (id int)")
+    with sessions(shop, 3, prepare_threshold=None) as pool:
+        wires = [session.pgconn for session in pool]
+        for wire in wires:
+            for name, text in (texts | {b"": texts[b"b"]}).items():
+                assert wire.prepare(name, text).status == ExecStatus.COMMAND_OK
+        shop.run("alter table wider add extra int; drop table gone")
+        for _ in range(2):
+            hand_over(shop)
+            assert [wire.exec_prepared(b"d", []).get_value(0, 0) for wire in wires] == [b"7"] * 3
+        pool[0].execute("deallocate a")
+        wires[0].prepare(b"a", texts[b"a"])
+        assert wires[0].exec_prepared(b"a", []).nfields == 2
+        for wire, name in zip(wires, [b"c", b"a", b"b"], strict=True):
+            assert b"prepared statement was outdated" in wire.exec_prepared(name, []).error_message
+            assert wire.status == ConnStatus.BAD
+    shop.run("drop table wider")
+
+
 def test_an_open_transaction_gets_its_time_and_a_late_one_is_closed(shop):
     shop.alter("--set", "kintsugi.handover_wait=4s")
     with sessions(shop, 6) as pool, ThreadPoolExecutor() as threads:
@@ -133,10 +193,9 @@ def test_an_open_transaction_gets_its_time_and_a_late_one_is_closed(shop):
     [
         ("create unlogged table cache ()", "drop table cache"),
         ("create function put(text) returns text return set_config($1, 'x', false)", "drop function put"),
-        ("alter table t add column extra int", "alter table t drop column extra"),
         ("alter database shop set timezone = 'Japan'", "alter database shop reset all"),
     ],
-    ids=["unlogged table", "computed name", "other columns", "other default"],
+    ids=["unlogged table", "computed name", "other default"],
 )
 @pytest.mark.long
 def test_a_session_is_closed_if_the_database_puts_its_state_in_doubt(shop, cause, remedy):
@@ -164,6 +223,44 @@ def test_a_space_can_turn_moving_off_and_a_stopping_node_moves_only_others(clust
         with pytest.raises(psycopg.OperationalError):
             own.execute("select 1")
     cluster.start(a)
+
+
+@contextlib.contextmanager
+def unfinished_handover(space, command):
+    """An open transaction holds it up.
+
+    Yields the successor, a session that has left the primary, the command's future, and what ends the transaction.
+    """
+    space.alter("--set", "kintsugi.handover_wait=20s")
+    a, b, _ = space.roles()
+    with space.connect(a) as idle, ThreadPoolExecutor() as threads, contextlib.closing(space.connect(a)) as busy:
+        busy.execute("begin")
+        answer = threads.submit(command, "transfer", "--group", space.name, "--to", str(b))
+        is_there = f"select 1 from pg_stat_activity where pid = {idle.info.backend_pid}"
+        eventually("the handover", lambda: not space.run_directly(a, is_there))
+        yield b, idle, answer, busy.close
+    space.alter("--set", "kintsugi.handover_wait=")
+
+
+@pytest.mark.long
+def test_a_transfer_says_that_its_successor_has_died(cluster, shop, refusal):
+    with unfinished_handover(shop, refusal) as (successor, _, answer, finish):
+        cluster.kill(successor)
+        finish()
+        assert f"node {successor} is down" in answer.result()
+        cluster.start(successor)
+
+
+@pytest.mark.long
+def test_a_request_that_is_cancelled_while_it_is_held_does_not_run(cluster, shop):
+    with unfinished_handover(shop, cluster.ask) as (_, session, _, finish):
+        session.pgconn.send_query(b"insert into t values (1)")
+        session.cancel()
+        finish()
+        eventually("a reply", lambda: session.pgconn.consume_input() or not session.pgconn.is_busy())
+        assert b"was cancelled" in session.pgconn.get_result().error_message
+        session.close()
+    assert shop.run("table t") == []
 
 
 @pytest.mark.parametrize("handovers", [3, pytest.param(100, marks=pytest.mark.long)])

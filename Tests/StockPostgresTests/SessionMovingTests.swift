@@ -27,7 +27,7 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "SET app.x = 1", "set session App.X to 1", "set local app.x=1", "SET \"app\" . \"x\" TO 1", "reset app.x",
         "set /* a /* b */ */ -- c\n app.x = 1", "select pg_catalog.set_config('app.x', $1, false)",
         "select current_setting('app.x'::text, true)", "execute 'select set_config(''app.x'', ''1'', false)'",
-        "execute E'\\nset app.x = ' || quote_literal(v)",
+        "execute E'\\nset app.x = ' || quote_literal(v)", "execute 'set app.x ' || '= 4'",
     ])
     func aNameIsFound(sql: String) { #expect(self.names(in: sql) == ["app.x"]) }
 
@@ -36,6 +36,8 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "select set_config(k, ', true)', false)", "execute 'set ' || name || ' = 1'",
         "execute format('SET app.%I = 1', k)", "if op = 'UPDATE' then execute 'SET app.k_' || n; end if",
         "set U&\"app.\\0078\" = 1", "set app.a$b = 1", "set app.é = 1",
+        "do $$ declare q text; begin select sql into q from jobs; execute q; end $$",
+        "DO LANGUAGE plpgsql 'begin execute (table jobs); end'", "select query_to_xml($1, true, true, '')",
         (0...SettingNames.maxNames).map { "set a.n\($0) = 1;" }.joined(),
     ])
     func aComputedNameIsNoticed(sql: String) {
@@ -48,8 +50,40 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "select set_config($1, lower($2), TRUE)", "execute 'set local ' || name", "set search_path = a.b",
         "execute 'update ' || t || ' set ' || c", "q := q || ' SET ' || c; execute q",
         "insert into t values ('we set sail. Then', 'set ')", "select set_config('work_mem', '1MB', false)",
+        "select 'Please execute the test set'", "begin; insert into t values (1) on conflict do nothing; execute q(1)",
+        "do $$ begin create trigger a after insert on t execute function f(); execute format('drop table %I', n); end $$",
+        "select query_to_xml(format('table %I', n), true, true, '')",
     ])
     func ordinarySQLHasNone(sql: String) { #expect(self.names(in: sql) == []) }
+}
+
+@Suite struct StoredCodeTests {
+    /// Whether a session that has called a function with this statement has to be closed. Other sessions never have to.
+    func isDoubtful(_ statement: String) -> Bool {
+        let body = Array("begin \(statement); end".utf8)
+        var code = StoredCode()
+        code.scan(body.prefix(9), isLast: false, function: 7)
+        code.scan(body.dropFirst(9), isLast: true, function: 7)
+        #expect(code.names.isComplete)
+        return code.doubtfulFunctions == [7]
+    }
+
+    @Test(arguments: [
+        "execute $1", "EXECUTE 'select ' || expression INTO result", "execute format('select %1$s', e)",
+        "execute format('select ' || e, 1)", "return query execute sql", "x := '--'; execute sql",
+        "x := E'\\''; execute sql; x := E'\\''", "execute 'select ' || tg_argv[0]", "execute replace('a', 'a', e)",
+        "perform set_config(name, 'v', false)", "execute format('set app.%I = 1', name)", "x := $a$ no end",
+    ])
+    func dataThatRunsAsSQLIsNoticed(statement: String) { #expect(self.isDoubtful(statement)) }
+
+    @Test(arguments: [
+        "execute format('insert into %I values (%2$L, ''100%%'')', lower(t), v) using new",
+        "execute 'insert into ' || quote_ident(t || '_log') || $q$ select ($1).* $q$ using new",
+        "execute 'analyze ' || tg_relid::regclass", "for r in execute 'select '\n'1' loop null; end loop",
+        "raise 'name is not set'; execute format('create table %I ()', name)", "raise 'cannot execute %', name",
+        "-- execute it \(String(repeating: "now ", count: 500))\n grant execute on function f to public",
+    ])
+    func aFixedCommandIsHarmless(statement: String) { #expect(!self.isDoubtful(statement)) }
 }
 
 @Suite struct SessionTrailTests {
@@ -99,14 +133,16 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
     }
 
     @Test func aLateAnswerGoesToTheClientAndOtherColumnsCloseTheSession() throws {
-        var old = try SessionInquiry(of: self.trail, stored: SettingNames())
+        var old = try SessionInquiry(of: self.trail, stored: StoredCode())
         try old.take(ready("I"))
         try self.answer(&old, columns: 1)
         #expect(old.clientsReplies == ready("I").bytes)
 
         var new = SessionInquiry(restoring: try #require(old.state))
-        try new.take(PostgresMessage(kind: "1", body: []))
-        try new.take(ready("I"))
+        for _ in ["settings", "statements"] {
+            try new.take(PostgresMessage(kind: "1", body: []))
+            try new.take(ready("I"))
+        }
         var same = new
         try self.answer(&same, columns: 1)
         #expect(same.state != nil)
@@ -116,7 +152,7 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
     @Test mutating func anUnnamedStatementThatMayHaveBeenSkippedIsNotRestored() throws {
         try self.send(message("P", "", "select 2") + message("S"))
         try self.trail.serverSent(message("E", "Mskipped") + ready("I").bytes)
-        var inquiry = try SessionInquiry(of: self.trail, stored: SettingNames())
+        var inquiry = try SessionInquiry(of: self.trail, stored: StoredCode())
         try inquiry.take(PostgresMessage(kind: "1", body: []))
         try inquiry.take(ready("I"))
         #expect(throws: SessionInquiry.Obstacle.unknownStatement) {

@@ -1,27 +1,38 @@
-/// Reads the few tokens that follow a keyword, for `SettingNames`.
+/// Reads tokens of SQL, for `SettingNames` and `DynamicSQL`.
 struct SQLCursor {
-    /// Of the blanks and comments between two tokens.
-    private static let maxGapBytes = 512
+    enum Token: Equatable {
+        /// In lower case.
+        case word(String)
+        /// Without its outer quotes.
+        case string(ArraySlice<UInt8>)
+        case quotedName
+        case symbol(Unicode.Scalar)
+    }
 
-    /// A gap was too long, so what follows it is unknown.
+    /// Of the name between the dollar signs that open a string.
+    private static let maxTagBytes = 64
+
+    /// A gap was too long, or a string has no end, so what follows is unknown.
     private(set) var isLost = false
     private var rest: ArraySlice<UInt8>
+    private let maxGapBytes: Int
 
-    init(_ text: ArraySlice<UInt8>) { self.rest = text }
+    /// - Parameter maxGapBytes: of the blanks and comments between two tokens.
+    init(_ text: ArraySlice<UInt8>, maxGapBytes: Int = 512) {
+        self.rest = text
+        self.maxGapBytes = maxGapBytes
+    }
 
     var isAtEnd: Bool { self.rest.isEmpty }
     func isAt(_ text: String) -> Bool { self.rest.starts(with: text.utf8) }
     func isAt(oneOf bytes: String) -> Bool { self.rest.first.map(bytes.utf8.contains) ?? false }
 
     mutating func skipGaps() {
-        let limit = self.rest.startIndex + Self.maxGapBytes
+        let limit = self.rest.startIndex + self.maxGapBytes
         var depth = 0
         var isInLineComment = false
         while let byte = self.rest.first {
-            guard self.rest.startIndex < limit else {
-                self.isLost = true
-                return self.rest = []
-            }
+            guard self.rest.startIndex < limit else { return self.loseTrack() }
             var length = 1
             if isInLineComment {
                 isInLineComment = byte != UInt8(ascii: "\n") && byte != UInt8(ascii: "\r")
@@ -36,6 +47,80 @@ struct SQLCursor {
             self.rest.removeFirst(length)
         }
     }
+
+    private mutating func loseTrack() {
+        self.isLost = true
+        self.rest = []
+    }
+
+    // MARK: Tokens
+
+    /// Nil at the end, and once it is lost.
+    mutating func takeToken() -> Token? {
+        self.skipGaps()
+        guard let first = self.rest.first else { return nil }
+        if self.isAt("\"") { return self.takeQuoted(hasEscapes: false).map { _ in .quotedName } }
+        if self.isAt("'") { return self.takeQuoted(hasEscapes: false).map(Token.string) }
+        if self.isAt("e'") || self.isAt("E'") {
+            self.rest.removeFirst()
+            return self.takeQuoted(hasEscapes: true).map(Token.string)
+        }
+        if let delimiter = self.dollarQuote { return self.takeString(between: delimiter).map(Token.string) }
+        guard first.isInName else { return .symbol(Unicode.Scalar(self.rest.removeFirst())) }
+        let word = self.rest.prefix { $0.isInName || $0 == UInt8(ascii: "$") }
+        self.rest.removeFirst(word.count)
+        return .word(String(decoding: word.map(\.lowered), as: UTF8.self))
+    }
+
+    var nextToken: Token? {
+        var cursor = self
+        return cursor.takeToken()
+    }
+
+    /// Takes these tokens only if all of them are next.
+    @discardableResult
+    mutating func take(_ tokens: Token...) -> Bool {
+        var cursor = self
+        guard tokens.allSatisfy({ cursor.takeToken() == $0 }) else { return false }
+        self = cursor
+        return true
+    }
+
+    private mutating func takeQuoted(hasEscapes: Bool) -> ArraySlice<UInt8>? {
+        let text = self.rest.dropFirst()
+        let quote = self.rest.removeFirst()
+        while let byte = self.rest.popFirst() {
+            let isEscape = hasEscapes && byte == UInt8(ascii: "\\")
+            let isDoubled = byte == quote && self.rest.first == quote
+            if isEscape || isDoubled {
+                self.rest = self.rest.dropFirst()
+            } else if byte == quote {
+                return text.dropLast(self.rest.count + 1)
+            }
+        }
+        self.loseTrack()
+        return nil
+    }
+
+    /// Such as `$$` or `$body$`, if one is next.
+    private var dollarQuote: ArraySlice<UInt8>? {
+        guard self.isAt("$") else { return nil }
+        let tag = self.rest.dropFirst().prefix(Self.maxTagBytes).prefix(while: \.isInName)
+        let isClosed = self.rest.dropFirst(1 + tag.count).first == UInt8(ascii: "$")
+        return isClosed ? self.rest.prefix(tag.count + 2) : nil
+    }
+
+    private mutating func takeString(between delimiter: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+        let text = self.rest.dropFirst(delimiter.count)
+        guard let end = text.indices.first(where: { text[$0...].starts(with: delimiter) }) else {
+            self.loseTrack()
+            return nil
+        }
+        self.rest = text[end...].dropFirst(delimiter.count)
+        return text[..<end]
+    }
+
+    // MARK: Settings
 
     /// With its dots, and without its quotes. Empty if something else is next.
     mutating func takeName() -> [UInt8] {

@@ -5,25 +5,42 @@ import PostgresMessages
 ///
 /// On any doubt it throws, and the client's session has to be closed.
 package struct SessionInquiry: Sendable {
-    package enum Obstacle: Error, Equatable {
-        /// A session's advisory lock, `LISTEN`, a temporary object, or a cursor.
+    package enum Obstacle: Error, Equatable, CustomStringConvertible {
         case boundToServer
         case unknownSetting
+        case calledDoubtfulFunction(String)
         case unknownStatement
         case tooLarge
-        /// The server has answered with an error, or has ended the session.
         case refused
         case differs
         case unexpectedReply
+
+        package var description: String {
+            switch self {
+            case .boundToServer: "it has an advisory lock, a LISTEN, a temporary object or a cursor"
+            case .unknownSetting: "its SQL may have set a setting with a computed name"
+            case .calledDoubtfulFunction(let name):
+                "it has called \(name), which may set a setting with a computed name"
+            case .unknownStatement: "the text of a prepared statement is unknown"
+            case .tooLarge: "it has too much state"
+            case .refused: "the server has answered with an error, or has ended the session"
+            case .differs: "its state is not the same at the new primary"
+            case .unexpectedReply: "the server gave an unexpected answer"
+            }
+        }
     }
 
     /// Each ends with a `Sync`.
     private enum Round {
-        case restoring, listing, describing, describingUnnamed, done
+        case restoring, preparing, listing, describing, describingUnnamed, done
     }
 
     /// A session with more state than this is closed at a handover, instead of being moved.
     private static let maxBytes = 4 << 20
+    /// So is one with more newly outdated statements, because each costs a round.
+    private static let maxOutdated = 64
+    /// The classes of SQLSTATE by which a server says that a statement no longer fits the schema.
+    private static let outdatedClasses = ["0A", "3F", "42"]
 
     /// Replies to the client's own last bytes, which it still has to get.
     package private(set) var clientsReplies: [UInt8] = []
@@ -32,22 +49,27 @@ package struct SessionInquiry: Sendable {
     package var state: SessionState? { self.round == .done ? self.found : nil }
 
     private let names: [String]
-    private let unnamed: SessionTrail.UnnamedStatement
-    private let expected: SessionState?
+    private let doubtfulFunctions: [UInt32]
+    private var unnamed: SessionTrail.UnnamedStatement
+    private var expected: SessionState?
     private var found = SessionState()
     private var round: Round
     private var isRequestDue = true
     private var hasFirstReply = false
-    /// The index of the statement whose description is next.
+    /// The indices of the statements whose preparation and description are next.
+    private var prepared = 0
     private var described = 0
+    private var outdated = 0
+    /// The server skips the rest of this round, after an error about an outdated statement.
+    private var isInterrupted = false
     private var receivedBytes = 0
 
-    /// - Parameter stored: the names in the database's functions and policies.
-    package init(of trail: SessionTrail, stored: SettingNames) throws(Obstacle) {
+    package init(of trail: SessionTrail, stored: StoredCode) throws(Obstacle) {
         var names = trail.names
-        names.add(stored)
+        names.add(stored.names)
         guard names.isComplete else { throw .unknownSetting }
         self.names = names.names.sorted() + [SessionState.role]
+        self.doubtfulFunctions = stored.doubtfulFunctions
         self.unnamed = trail.unnamed
         self.expected = nil
         self.round = .listing
@@ -55,6 +77,7 @@ package struct SessionInquiry: Sendable {
 
     package init(restoring state: SessionState) {
         self.names = state.settings.keys.sorted()
+        self.doubtfulFunctions = []
         self.unnamed = state.statements.last.flatMap { $0.name.isEmpty ? .parsed([0] + $0.text) : nil } ?? .none
         self.expected = state
         self.round = .restoring
@@ -68,6 +91,7 @@ package struct SessionInquiry: Sendable {
         let messages: [PostgresMessage]
         switch self.round {
         case .restoring: messages = self.expected?.restoration ?? []
+        case .preparing: messages = self.unprepared.flatMap(\.preparation)
         case .listing: messages = SessionState.executions(of: Array(self.question.utf8), with: [[]])
         case .describing, .describingUnnamed:
             messages = self.found.statements[self.described...].map {
@@ -77,6 +101,8 @@ package struct SessionInquiry: Sendable {
         }
         return (messages + [PostgresMessage(kind: "S", body: [])]).flatMap(\.bytes)
     }
+
+    private var unprepared: ArraySlice<SessionState.Statement> { self.expected?.statements[self.prepared...] ?? [] }
 
     /// It runs under the session's `search_path`, so all its names and operators are qualified. Each row has a kind, a name
     /// and a value.
@@ -100,7 +126,15 @@ package struct SessionInquiry: Sendable {
             UNION ALL SELECT CASE WHEN from_sql THEN 'prepare' ELSE 'parse' END, name, statement
               FROM pg_catalog.pg_prepared_statement() WHERE NOT name \(equals) '\(SessionState.ownStatement)'
             UNION ALL SELECT 'position', '', pg_catalog.pg_current_wal_insert_lsn()::pg_catalog.text
+            \(self.questionAboutCalls)
             """
+    }
+
+    /// `ServerSetup` creates that function.
+    private var questionAboutCalls: String {
+        guard !self.doubtfulFunctions.isEmpty else { return "" }
+        let functions = self.doubtfulFunctions.map(String.init).joined(separator: ",")
+        return "UNION ALL SELECT 'called', name, '' FROM pg_catalog.kintsugi_called_among('{\(functions)}') name"
     }
 
     // MARK: Replies
@@ -115,12 +149,15 @@ package struct SessionInquiry: Sendable {
         // A `Sync` with nothing before it leaves a session at rest, although its answer may not have come.
         case ("Z", _) where !self.hasFirstReply: self.clientsReplies += reply.bytes
         case ("1", .restoring), ("1", .listing): self.hasFirstReply = true
+        case ("1", .preparing), ("3", .preparing): try self.takePreparation(reply)
         case ("2", _), ("3", _), ("C", _), ("D", .restoring): break
         case ("D", .listing): try self.takeRow(reply.body[...].rawColumns.map(Array.init))
         case ("t", _), ("T", _), ("n", _): try self.takeDescription(reply)
         // It does not exist or is no longer valid, so using it fails on either server.
         case ("E", .describingUnnamed) where self.described < self.found.statements.count:
             self.found.statements.removeLast()
+        case ("E", .preparing) where Self.tellsOfOutdatedStatement(reply): try self.replaceUnprepared()
+        case ("E", .describing) where Self.tellsOfOutdatedStatement(reply): try self.replaceUndescribed()
         case ("E", _): throw .refused
         case ("Z", _) where reply.body == [UInt8(ascii: "I")]: try self.endRound()
         default: throw .unexpectedReply
@@ -143,9 +180,16 @@ package struct SessionInquiry: Sendable {
             throw .unknownStatement
         case "prepare", "parse":
             self.found.statements.append(SessionState.Statement(name: name, text: value, isFromSQL: kind == "prepare"))
+        case "called": throw .calledDoubtfulFunction(String(decoding: name, as: UTF8.self))
         case "position": self.found.position = String(decoding: value, as: UTF8.self)
         default: throw .boundToServer
         }
+    }
+
+    /// A `PREPARE` is itself parsed, run and closed.
+    private mutating func takePreparation(_ reply: PostgresMessage) throws(Obstacle) {
+        guard let statement = self.unprepared.first else { throw .unexpectedReply }
+        if reply.kind == (statement.isFromSQL ? "3" : "1") { self.prepared += 1 }
     }
 
     private mutating func takeDescription(_ reply: PostgresMessage) throws(Obstacle) {
@@ -158,8 +202,10 @@ package struct SessionInquiry: Sendable {
 
     private mutating func endRound() throws(Obstacle) {
         self.isRequestDue = true
+        guard !exchange(&self.isInterrupted, with: false) else { return }
         switch self.round {
-        case .restoring: self.round = .listing
+        case .restoring: self.round = self.unprepared.isEmpty ? .listing : .preparing
+        case .preparing: self.round = .listing
         case .listing where !self.found.statements.isEmpty:
             self.found.statements.sort { $0.name.lexicographicallyPrecedes($1.name) }
             self.round = .describing
@@ -176,5 +222,40 @@ package struct SessionInquiry: Sendable {
     private var unnamedText: [UInt8] {
         guard case .parsed(let body) = self.unnamed else { return [] }
         return Array(body.dropFirst().prefix { $0 != 0 })
+    }
+
+    // MARK: Outdated statements
+
+    private static func tellsOfOutdatedStatement(_ error: PostgresMessage) -> Bool {
+        let code = error.failure.code ?? ""
+        return Self.outdatedClasses.contains { code.hasPrefix($0) }
+    }
+
+    private mutating func replaceUndescribed() throws(Obstacle) {
+        guard self.described < self.found.statements.count else { throw .refused }
+        self.found.statements[self.described] = try self.standIn(for: self.found.statements[self.described])
+        self.described += 1
+    }
+
+    /// The old server has not noticed it, because it describes a statement without a result as it was prepared.
+    private mutating func replaceUnprepared() throws(Obstacle) {
+        guard let statement = self.unprepared.first else { throw .refused }
+        if statement.name.isEmpty {
+            // The unnamed one is the last, and using it fails on either server.
+            self.expected?.statements.removeLast()
+            self.unnamed = .none
+        } else {
+            let standIn = try self.standIn(for: statement)
+            self.expected?.statements[self.prepared] = standIn
+        }
+    }
+
+    /// The trail cannot see the use of a statement that `PREPARE` has made, so that gets none.
+    private mutating func standIn(for statement: SessionState.Statement) throws(Obstacle) -> SessionState.Statement {
+        guard !statement.isFromSQL, !statement.isOutdated else { throw .refused }
+        guard self.outdated < Self.maxOutdated else { throw .tooLarge }
+        self.outdated += 1
+        self.isInterrupted = true
+        return .outdated(named: statement.name)
     }
 }

@@ -14,6 +14,22 @@ package struct SessionState: Sendable {
         /// The bodies of its `ParameterDescription` and its `RowDescription`.
         var parameters: [UInt8] = []
         var columns: [UInt8] = []
+
+        /// Stands in for a statement that the schema has outdated, so that the client can still deallocate it. Drivers keep
+        /// such statements long after a migration, and mostly never use them again.
+        static func outdated(named name: [UInt8]) -> Statement {
+            let text = "DO $$BEGIN RAISE feature_not_supported USING MESSAGE = 'the statement is outdated'; END$$"
+            return Statement(name: name, text: Array(text.utf8), parameters: [0, 0])
+        }
+
+        var isOutdated: Bool { self == .outdated(named: self.name) }
+
+        /// A text with several statements fails, so none but the `PREPARE` can run again.
+        var preparation: [PostgresMessage] {
+            guard !self.isFromSQL else { return SessionState.executions(of: self.text, with: [[]]) }
+            let body = [self.name, [0], self.text, [0], self.parameters].flatMap { $0 }
+            return [PostgresMessage(kind: "P", body: body)]
+        }
     }
 
     /// The name of the node's own statements. They leave the client's unnamed one alone.
@@ -36,20 +52,14 @@ package struct SessionState: Sendable {
         self.settings.mapValues(\.value) == other.settings.mapValues(\.value) && self.statements == other.statements
     }
 
-    /// The messages for the new session, without a `Sync`. The encoding comes first, because the other texts are in it. The role
-    /// comes last among the settings, because it may lack the right to change them.
+    /// The messages that give the new session the settings, without a `Sync`. The encoding comes first, because the other texts
+    /// are in it. The role comes last, because it may lack the right to change them.
     var restoration: [PostgresMessage] {
         let others = self.settings.keys.filter { $0 != Self.encoding && $0 != Self.role }.sorted()
         let arguments = ([Self.encoding] + others + [Self.role]).compactMap { name in
             self.settings[name].map { [Array(name.utf8), $0.value, Array("\($0.isOwn)".utf8)] }
         }
-        return Self.executions(of: Array(Self.setter.utf8), with: arguments) + self.statements.flatMap(Self.preparation)
-    }
-
-    /// A text with several statements fails, so none but the `PREPARE` can run again.
-    private static func preparation(of statement: Statement) -> [PostgresMessage] {
-        guard !statement.isFromSQL else { return Self.executions(of: statement.text, with: [[]]) }
-        return [PostgresMessage(kind: "P", body: statement.name + [0] + statement.text + [0] + statement.parameters)]
+        return Self.executions(of: Array(Self.setter.utf8), with: arguments)
     }
 
     /// Runs the statement once for each list of arguments.

@@ -13,6 +13,11 @@ package struct SessionTrail: Sendable {
         case unknown
     }
 
+    /// The client asks for a statement that could not move. Its session has to be closed, without passing the request on.
+    package struct OutdatedStatement: Error {}
+
+    /// PostgreSQL ignores the rest of a statement's name.
+    private static let nameBytes = 63
     /// A session with a longer statement or value to restore is closed at a handover, instead of being moved.
     private static let maxKeptBytes = 64 << 10
     /// The OID of `set_config`, as a `FunctionCall` has it.
@@ -21,6 +26,8 @@ package struct SessionTrail: Sendable {
     package private(set) var conversation = Conversation()
     private(set) var names = SettingNames()
     private(set) var unnamed = UnnamedStatement.none
+    /// The names of the statements that have only a stand-in at the server.
+    private var outdated: Set<[UInt8]> = []
 
     /// Of the client's message under way.
     private var header: [UInt8] = []
@@ -44,11 +51,17 @@ package struct SessionTrail: Sendable {
         self.conversation.isIdle && self.mayHoldRequests && self.conversation.isBetweenReplies
     }
 
+    /// Takes the state that the new server has confirmed.
+    package mutating func moved(with state: SessionState) {
+        self.outdated = Set(state.statements.filter(\.isOutdated).map(\.name))
+        // The new server does not list an extension's settings until the session loads that extension again.
+        for name in state.settings.keys { self.names.insert(Array(name.utf8)) }
+    }
+
     /// Returns how many of the bytes it has taken, which are those to pass on.
     ///
     /// - Parameter stopsAfterRequest: it takes nothing beyond the end of a request, because that may end a transaction.
-    package mutating func clientSent(_ bytes: [UInt8], stopsAfterRequest: Bool) throws(MessageScanner.Malformed) -> Int
-    {
+    package mutating func clientSent(_ bytes: [UInt8], stopsAfterRequest: Bool) throws -> Int {
         var rest = bytes[...]
         while !rest.isEmpty {
             guard let kind = try self.readMessage(from: &rest) else { continue }
@@ -70,9 +83,7 @@ package struct SessionTrail: Sendable {
     }
 
     /// Returns the message's kind if it has ended.
-    private mutating func readMessage(from rest: inout ArraySlice<UInt8>) throws(MessageScanner.Malformed) -> Unicode
-        .Scalar?
-    {
+    private mutating func readMessage(from rest: inout ArraySlice<UInt8>) throws -> Unicode.Scalar? {
         if self.header.count < MessageScanner.headerBytes {
             let part = rest.prefix(MessageScanner.headerBytes - self.header.count)
             self.header += part
@@ -85,14 +96,31 @@ package struct SessionTrail: Sendable {
         rest.removeFirst(piece.count)
         self.remaining -= piece.count
         if kind == "Q" || kind == "P" { self.names.scan(piece, isLast: self.remaining == 0) }
-        if kind == "P" || kind == "C" || kind == "F" {
+        if kind == "P" || kind == "C" || kind == "F" || !self.outdated.isEmpty && (kind == "B" || kind == "D") {
             self.body += piece.prefix(Self.maxKeptBytes + 1 - self.body.count)
         }
         guard self.remaining == 0 else { return nil }
+        if !self.outdated.isEmpty { try self.checkStatement(of: kind) }
         self.takeMessage(kind)
         self.header.removeAll(keepingCapacity: true)
         self.body.removeAll(keepingCapacity: true)
         return kind
+    }
+
+    private mutating func checkStatement(of kind: Unicode.Scalar) throws(OutdatedStatement) {
+        func name(at start: ArraySlice<UInt8>) -> [UInt8] { Array(start.prefix(Self.nameBytes).prefix { $0 != 0 }) }
+        let used: [UInt8]
+        switch kind {
+        case "B":
+            let afterPortal = self.body.drop { $0 != 0 }.dropFirst()
+            used = name(at: afterPortal)
+        case "D" where self.body.first == UInt8(ascii: "S"): used = name(at: self.body.dropFirst())
+        case "P":
+            self.outdated.remove(name(at: self.body[...]))
+            return
+        default: return
+        }
+        if self.outdated.contains(used) { throw OutdatedStatement() }
     }
 
     private mutating func takeMessage(_ kind: Unicode.Scalar) {

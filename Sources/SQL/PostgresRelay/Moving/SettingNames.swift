@@ -5,6 +5,9 @@
 package struct SettingNames: Sendable {
     /// What has been seen of the text under way.
     private struct Context {
+        var hasDo = false
+        /// A `BEGIN` has followed the `DO`, so an `EXECUTE` is that of PL/pgSQL.
+        var isInBlock = false
         var hasExecute = false
         /// A `SET` lacks its name, or the end of it. That matters if the text also has an `EXECUTE`.
         var hasOpenSet = false
@@ -16,6 +19,8 @@ package struct SettingNames: Sendable {
 
         /// As in `query || ' SET '`.
         var continuesString: Bool { self.followsBlank && self.lead == (UInt8(ascii: "|"), UInt8(ascii: "'")) }
+        /// The next word is the first of a string or a statement, or follows a comment or an escape.
+        var isAtStart: Bool { self.lead.1 == 0 || "';$/\\".utf8.contains(self.lead.1) }
     }
 
     /// A session with more names of custom settings is closed at a handover, instead of being moved.
@@ -40,7 +45,7 @@ package struct SettingNames: Sendable {
 
     package mutating func add(_ other: SettingNames) {
         self.names.formUnion(other.names)
-        if !other.isComplete { self.giveUp() }
+        if !other.isComplete || self.names.count > Self.maxNames { self.giveUp() }
     }
 
     /// Takes a text that is cut anywhere.
@@ -83,11 +88,34 @@ package struct SettingNames: Sendable {
         case 10 where word.spells("set_config"): self.readCall(SQLCursor(rest.prefix(Self.lookahead)), sets: true)
         case 15 where word.spells("current_setting"): self.readCall(SQLCursor(rest.prefix(Self.lookahead)), sets: false)
         case 5 where word.spells("alter"), 6 where word.spells("update"): self.context.expectsClause = true
-        case 7 where word.spells("execute"):
-            self.context.hasExecute = true
-            self.context.expectsClause = false
+        case 2 where word.spells("do"): self.readDo(SQLCursor(rest.prefix(Self.lookahead)))
+        case 5 where word.spells("begin"): self.context.isInBlock = self.context.hasDo
+        case 7 where word.spells("execute"): self.readExecute(SQLCursor(rest.prefix(Self.lookahead)))
+        case 7 where word.spells("ts_stat"), 12 where word.spells("query_to_xml"),
+            26 where word.spells("query_to_xml_and_xmlschema"):
+            self.readCallWithQuery(SQLCursor(rest.prefix(Self.lookahead)))
         default: break
         }
+    }
+
+    private mutating func readDo(_ start: SQLCursor) {
+        var cursor = start
+        cursor.skipGaps()
+        let opensString = cursor.isAt(oneOf: "$'") || cursor.isAt("e'") || cursor.isAt("E'")
+        if opensString || cursor.isLost || cursor.takeName()[...].spells("language") { self.context.hasDo = true }
+    }
+
+    private mutating func readExecute(_ start: SQLCursor) {
+        var cursor = start
+        self.context.hasExecute = true
+        self.context.expectsClause = false
+        if self.context.isInBlock, DynamicSQL.runsData(afterExecute: &cursor) { self.giveUp() }
+    }
+
+    /// The function runs its first argument.
+    private mutating func readCallWithQuery(_ start: SQLCursor) {
+        var cursor = start
+        if cursor.takeOpeningParenthesis(), !DynamicSQL.takeFixedCommand(&cursor) { self.giveUp() }
     }
 
     private mutating func readSet(_ start: SQLCursor) {
@@ -99,8 +127,9 @@ package struct SettingNames: Sendable {
         let hasOddSpelling = isCustom && cursor.isAt("$") || name[...].spells("u") && cursor.isAt("&")
         let isOpen = (name.isEmpty || isCustom) && cursor.isAt(oneOf: "'%$")
         let isStatement = !self.context.expectsClause && !self.context.continuesString
-        if isOpen, isStatement, !isLocal { self.context.hasOpenSet = true }
-        if isCustom, cursor.takeAssignment() { self.insert(name) }
+        let beginsStatement = isStatement && self.context.isAtStart
+        if isOpen, beginsStatement, !isLocal { self.context.hasOpenSet = true }
+        if isCustom, cursor.takeAssignment() || beginsStatement { self.insert(name) }
         if hasOddSpelling || cursor.isLost && isStatement { self.giveUp() }
     }
 
@@ -125,7 +154,8 @@ package struct SettingNames: Sendable {
         }
     }
 
-    private mutating func insert(_ name: [UInt8]) {
+    /// Ignores a name that is not of a custom setting.
+    mutating func insert(_ name: [UInt8]) {
         guard name.dropLast().contains(UInt8(ascii: ".")), name.last != UInt8(ascii: ".") else { return }
         guard name.count <= Self.maxNameBytes, name.allSatisfy({ $0 < 0x80 }) else { return self.giveUp() }
         self.names.insert(String(decoding: name.map(\.lowered), as: UTF8.self))

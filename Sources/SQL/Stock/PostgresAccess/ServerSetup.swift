@@ -3,7 +3,7 @@
 /// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
 package enum ServerSetup {
     /// Raise it with any change to a script here or in `ExtensionGrants`, so that existing spaces run it.
-    package static let version = 3
+    package static let version = 4
     /// Within a copy's directory. With a backend's process ID, it names the file that has the client's address.
     package static let addressPrefix = "run/client-"
     /// They would pass by `StreamCommand`, and by the wait for the quorum.
@@ -57,6 +57,7 @@ package enum ServerSetup {
         DO $setup$ DECLARE item record; BEGIN
           \(Self.functions)
           \(Self.rowSecurityWarning)
+          \(Self.calledFunctions)
           IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_warn_of_bypass') THEN
             \(Self.sessionView) \(Self.rowSecurityTrigger)
           END IF;
@@ -130,6 +131,19 @@ package enum ServerSetup {
         EXECUTE 'CREATE OR REPLACE VIEW pg_catalog.pg_stat_activity AS ' || replace(replace(pg_get_viewdef('pg_stat_activity'),
           ' s.client_addr,', ' (kintsugi_client(s.pid)).host AS client_addr,'),
           ' s.client_port,', ' coalesce((kintsugi_client(s.pid)).port, s.client_port) AS client_port,');
+        """
+
+    /// For `SessionInquiry`: the names of those functions in PL/pgSQL that this session may have called. Each keeps a memory
+    /// context with its name from its first call on. A server that does not list this function's own gives all the names.
+    private static let calledFunctions = """
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_called_among(functions oid[]) RETURNS SETOF text SECURITY DEFINER
+          LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $f$ DECLARE signatures text; BEGIN
+            SELECT string_agg('.' || replace(ident, '"', ''), '') INTO signatures
+              FROM pg_get_backend_memory_contexts() WHERE name = 'PL/pgSQL function';
+            RETURN QUERY SELECT proname::text FROM pg_proc WHERE oid = ANY (functions)
+              AND (strpos(signatures, '.' || replace(proname, '"', '') || '(') > 0
+                OR coalesce(strpos(signatures, '.kintsugi_called_among('), 0) = 0);
+          END $f$;
         """
 
     /// A query can have thousands of statements. So its text is searched only once, and a setting keeps the answer.

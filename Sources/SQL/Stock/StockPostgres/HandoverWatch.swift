@@ -38,7 +38,7 @@ final class HandoverWatch: Sendable {
     private let inquiries = Locked(0)
     private let armed = Locked(Armed())
     /// The sessions wait under its lock while the first of them asks.
-    private let survey = Locked<(term: Int, names: Result<SettingNames, any Error>)?>(nil)
+    private let survey = Locked<(term: Int, code: Result<StoredCode, any Error>)?>(nil)
 
     func alarm(for term: Int) -> Alarm? {
         self.armed.quietly { armed in
@@ -65,27 +65,30 @@ final class HandoverWatch: Sendable {
         return try inquiry()
     }
 
-    /// The custom settings that the database's definitions name. Throws if no session can move.
-    func storedNames(of space: PostgresSpace, _ record: FailoverRecord) throws -> SettingNames {
-        let names = self.survey.quietly { survey in
-            if let survey, survey.term == record.term { return survey.names }
-            let names = Result { try Self.ask(space, record) }
-            survey = (record.term, names)
-            return names
+    /// Throws if no session can move.
+    func storedCode(of space: PostgresSpace, _ record: FailoverRecord) throws -> StoredCode {
+        let code = self.survey.quietly { survey in
+            if let survey, survey.term == record.term { return survey.code }
+            let code = Result { try Self.ask(space, record) }
+            survey = (record.term, code)
+            return code
         }
-        return try names.get()
+        return try code.get()
     }
 
-    private static func ask(_ space: PostgresSpace, _ record: FailoverRecord) throws -> SettingNames {
+    private static func ask(_ space: PostgresSpace, _ record: FailoverRecord) throws -> StoredCode {
         let sql = try AdminSession(space.connect(.direct, record), in: space)
         let keepWaiting = { space.isIn(record.term) }
-        guard try sql.run(HandoverSurvey.hasUnloggedData, keepWaiting) == ["f"] else {
-            throw Failure("the space has unlogged tables")
-        }
-        var names = SettingNames()
+        if let obstacle = try sql.run(HandoverSurvey.obstacle, keepWaiting).first { throw Failure(obstacle) }
+        var code = StoredCode()
+        var culprit: String?
         try sql.forEachRow(of: HandoverSurvey.definitions, keepWaiting) { row in
-            names.scan(Array((row.first ?? "").utf8)[...], isLast: row.last == "t")
+            guard row.count == 4, culprit == nil else { return }
+            let (definition, function, piece, isLast) = (row[0], UInt32(row[1]), Array(row[2].utf8), row[3] == "t")
+            code.scan(piece[...], isLast: isLast, function: function)
+            if !code.names.isComplete { culprit = definition }
         }
-        return names
+        if let culprit { throw Failure("the \(culprit) may set a setting with a computed name") }
+        return code
     }
 }

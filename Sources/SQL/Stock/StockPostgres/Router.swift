@@ -11,9 +11,11 @@ final class Router: SessionRouter {
         let space: PostgresSpace
         /// Nil while the session moves. The key is the server's, which differs from the client's after a move.
         var server: (node: Int, key: [UInt8])?
+        let missedCancel: MissedCancel
 
-        init(_ backend: ClientSession.Backend?, in space: PostgresSpace) {
+        init(_ backend: ClientSession.Backend?, in space: PostgresSpace, missedCancel: MissedCancel) {
             self.space = space
+            self.missedCancel = missedCancel
             if let backend, let key = backend.key { self.server = (backend.node, key) }
         }
     }
@@ -62,14 +64,15 @@ final class Router: SessionRouter {
             try? wire.send(backend.greeting.flatMap(\.bytes))
             return nil
         }
+        let conduit = SessionConduit(session, on: wire, greeting: backend.greeting)
         func place(_ backend: ClientSession.Backend?) {
-            let placement = Placement(backend, in: space)
+            let placement = Placement(backend, in: space, missedCancel: conduit.missedCancel)
             self.sessions.withLock { $0[key] = placement }
         }
         place(backend)
         defer { self.sessions.withLock { $0[key] = nil } }
         try? wire.send(backend.greeting.flatMap(\.bytes))
-        return SessionConduit(session, on: wire, greeting: backend.greeting).run(with: &backend, onMove: place)
+        return conduit.run(with: &backend, onMove: place)
     }
 
     private func relayArchive(_ client: RoutedClient, _ wire: Wire, _ space: PostgresSpace) -> PostgresMessage? {
@@ -94,7 +97,10 @@ final class Router: SessionRouter {
     @discardableResult
     private func cancelSession(_ clientsKey: [UInt8]) -> Bool {
         guard let placement = self.sessions.withLock({ $0[clientsKey] }) else { return false }
-        guard let (node, key) = placement.server else { return true }
+        guard let (node, key) = placement.server else {
+            placement.missedCancel.note()
+            return true
+        }
         let space = placement.space
         let record = space.record
         if node == record.primary || node == space.node.me {

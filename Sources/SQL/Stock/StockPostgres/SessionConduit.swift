@@ -13,6 +13,7 @@ import Telemetry
 final class SessionConduit {
     typealias Backend = ClientSession.Backend
 
+    let missedCancel = MissedCancel()
     private let session: ClientSession
     private let wire: Wire
     private let source: RequestSource
@@ -24,6 +25,8 @@ final class SessionConduit {
     private var handoverDeadline: Instant?
     /// The new server's settings. They wait for a reply, because some pools take bytes on an idle connection for its end.
     private var reports: [UInt8] = []
+    /// Why the session was ended at a request of its own, after it had moved.
+    private var refusal: String?
 
     private var client: RoutedClient { self.session.client }
     private var space: PostgresSpace { self.session.space }
@@ -47,7 +50,13 @@ final class SessionConduit {
             guard let arrival = try? move.run(from: backend) else { break }
             backend = arrival.backend
             self.reports = arrival.reports
+            self.trail.moved(with: arrival.state)
             onMove(backend)
+            // A server ignores a cancel that comes before it has begun the request, so passing both on would be a race.
+            if self.missedCancel.take(), self.hasUnreadRequest {
+                self.refusal = "its request was cancelled while the primary changed"
+                break
+            }
         }
         backend.seat?.leave()
         self.measureEnd()
@@ -79,7 +88,13 @@ final class SessionConduit {
 
     private func clientSent(_ bytes: inout [UInt8]) throws {
         if self.trail.conversation.isIdle { self.arrival = (.now, self.arrival.latest) }
-        let count = try self.trail.clientSent(bytes, stopsAfterRequest: self.handoverDeadline != nil)
+        let count: Int
+        do {
+            count = try self.trail.clientSent(bytes, stopsAfterRequest: self.handoverDeadline != nil)
+        } catch let error as SessionTrail.OutdatedStatement {
+            self.refusal = "its prepared statement was outdated when the primary changed"
+            throw error
+        }
         if count < bytes.count {
             self.wire.putBack(bytes[count...])
             bytes.removeLast(bytes.count - count)
@@ -134,6 +149,7 @@ final class SessionConduit {
     private func reasonForEnd(_ backend: Backend) -> String {
         if self.space.shared.value.isDropped { return "the database was dropped" }
         if let reason = self.client.reasonForEnd(on: self.wire) { return reason }
+        if let refusal { return refusal }
         return backend.isStandby
             ? "the primary has changed, or the standby has stopped" : "the primary has changed or cannot commit"
     }

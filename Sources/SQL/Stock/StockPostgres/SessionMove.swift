@@ -9,8 +9,16 @@ import Replication
 struct SessionMove {
     typealias Backend = ClientSession.Backend
 
-    /// Sessions without a request connect again within this time, so that those with one come first.
-    private static let idleDelay = Nanoseconds.seconds(1)...Nanoseconds.seconds(2)
+    struct Arrival {
+        var backend: Backend
+        /// The new server's `ParameterStatus` messages.
+        var reports: [UInt8]
+        var state: SessionState
+    }
+
+    /// Sessions without a request connect again this long after the new primary has begun to serve, so that those with one
+    /// come first.
+    private static let idleDelay = Nanoseconds.seconds(1)...Nanoseconds.seconds(3)
     /// For one server's answers. Preparing a statement can wait for another session's lock.
     private static let timeout = Nanoseconds.seconds(30)
 
@@ -25,11 +33,11 @@ struct SessionMove {
         self.trail = trail
     }
 
-    /// Returns the new server, and its `ParameterStatus` messages. Throws if the session has to be closed.
-    func run(from old: Backend) throws -> (backend: Backend, reports: [UInt8]) {
+    /// Throws if the session has to be closed.
+    func run(from old: Backend) throws -> Arrival {
         do {
             let state = try self.leave(old)
-            self.wire.awaitInput(within(.random(in: Self.idleDelay), while: self.session.client.isWelcome))
+            self.awaitRequest(after: old.record.term)
             return try self.arrive(with: state, from: old.record.term)
         } catch {
             guard self.session.client.isWelcome() else { throw error }
@@ -42,7 +50,7 @@ struct SessionMove {
         defer { backend.seat?.leave() }
         let isWanted = self.space.shared.quietly { !$0.isStopping && $0.record.sessionPolicy.movesSessions }
         guard isWanted else { throw Failure("this node is stopping, or the space does not move sessions") }
-        let stored = try self.space.handovers.storedNames(of: self.space, backend.record)
+        let stored = try self.space.handovers.storedCode(of: self.space, backend.record)
         var inquiry = try SessionInquiry(of: self.trail, stored: stored)
         let isInTerm = { self.space.isIn(backend.record.term) }
         let state = try self.space.handovers.inTurn(while: isInTerm) { try self.run(&inquiry, at: backend) }
@@ -57,7 +65,20 @@ struct SessionMove {
         return state
     }
 
-    private func arrive(with state: SessionState, from term: Int) throws -> (backend: Backend, reports: [UInt8]) {
+    /// Returns when the client has a request, or the `idleDelay` is over.
+    private func awaitRequest(after term: Int) {
+        let isWanted = within(Self.timeout, while: self.session.client.isWelcome)
+        func awaitsPrimary() -> Bool {
+            self.space.shared.quietly { shared in
+                let isServed = shared.record.term != term && shared.record.phase == .serving
+                return !isServed && !shared.isEnded && !shared.view.isCutOff
+            }
+        }
+        self.wire.awaitInput { isWanted() && awaitsPrimary() }
+        self.wire.awaitInput(within(.random(in: Self.idleDelay), while: isWanted))
+    }
+
+    private func arrive(with state: SessionState, from term: Int) throws -> Arrival {
         while true {
             guard let backend = self.session.awaitPrimary(), backend.key != nil else {
                 throw Failure("no primary has taken the login")
@@ -67,9 +88,12 @@ struct SessionMove {
                 throw Failure("the new primary may lack what the session has seen")
             }
             var inquiry = SessionInquiry(restoring: state)
-            do { _ = try self.run(&inquiry, at: backend) } catch is Failure where self.isReplaced(backend) { continue }
+            let restored: SessionState
+            do {
+                restored = try self.run(&inquiry, at: backend)
+            } catch is Failure where self.isReplaced(backend) { continue }
             let reports = backend.greeting.filter { $0.kind == "S" } + inquiry.reports
-            return (backend, Self.latest(of: reports).flatMap(\.bytes))
+            return Arrival(backend: backend, reports: Self.latest(of: reports).flatMap(\.bytes), state: restored)
         }
     }
 
