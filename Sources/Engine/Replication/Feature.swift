@@ -103,6 +103,8 @@ package enum Feature: Sendable {
     case drivenCopies, messagePieces
     /// Files and readers share a list of extents by a count, and a long list is freed in slices.
     case countedExtents
+    /// A cache keeps the replies to a proxy's writes, which may then be sent again through another node.
+    case proxyLanes
 
     /// The protocol version that introduced it.
     @inlinable
@@ -127,7 +129,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents:
+            .countedExtents, .proxyLanes:
             10
         }
     }

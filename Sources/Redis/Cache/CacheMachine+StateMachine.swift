@@ -8,6 +8,8 @@ extension CacheMachine: StateMachine, DigestedState {
         var reply = ReplyBuffer()
         swap(&reply.bytes, &call.reply)
         defer { swap(&reply.bytes, &call.reply) }
+        let ticket = LaneTicket(carriedBy: command)
+        if let ticket, !self.isPaused, !self.admit(ticket, call, &reply) { return .done }
         guard self.isPaused || call.replyLimit > 0 || !CommandTable.repliesWithValues(command) else {
             reply.error("BUSY nothing was written: too many replies wait for their clients; try again")
             return .done
@@ -25,7 +27,9 @@ extension CacheMachine: StateMachine, DigestedState {
             call.budget = self.budget
             self.giveNotices(to: &call)
         }
-        return self.apply(command, index: call.index, random: call.random, reply: &reply) ? .done : .paused
+        guard self.apply(command, index: call.index, random: call.random, reply: &reply) else { return .paused }
+        if let ticket { self.keep(reply.bytes, for: ticket, of: command) }
+        return .done
     }
 
     package func read(_ query: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {

@@ -322,7 +322,7 @@ package final class CacheMachine {
     /// Whether the version of the entry that is applied has the command.
     @inline(__always)
     func knows(_ id: CommandID) -> Bool {
-        if id == .stand || id == .install { return !self.isBeforeVersion10 }
+        if id == .stand || id == .install || id == .attach { return !self.isBeforeVersion10 }
         return !self.isBeforeVersion8 || !id.needsVersion8
     }
 

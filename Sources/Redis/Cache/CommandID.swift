@@ -263,6 +263,8 @@ package enum CommandID: UInt16, CaseIterable, Sendable {
     case stand = 384
     // Restores.
     case install = 400
+    // Proxies.
+    case attach = 416
 }
 
 extension CommandID {

@@ -49,7 +49,7 @@ package enum CommandTable {
             Self.strings, Self.keys, Self.transactions, Self.connections, Self.hashes, Self.lists, Self.sets,
             Self.sortedSets, Self.streams, Self.blockingPops, Self.publishSubscribe, Self.scripts,
             Self.functions, Self.bitmaps, Self.hyperLogLogs, Self.sorting, Self.dumps, Self.geography,
-            Self.fieldExpiry, Self.definitions, Self.installing,
+            Self.fieldExpiry, Self.definitions, Self.installing, Self.lanes,
         ].flatMap { $0 }
 
     private static let connections: [CommandSpec] = [
@@ -262,13 +262,21 @@ extension CommandTable {
 }
 
 /// A command in canonical form: u16 id, u16 database, u32 count of arguments without the name, then each as u32 length,
-/// bytes. Little-endian.
+/// bytes. Little-endian. A proxy's write has its `LaneTicket` between the count and the arguments.
 package enum CommandCoding {
+    fileprivate static let headBytes = 8
+    /// Added to the database of a command with a ticket.
+    fileprivate static let ticketBit: UInt16 = 1 << 14
     /// Added to the database of a read that does not count as a use of its keys. Never in the log.
     fileprivate static let noTouchBit: UInt16 = 1 << 15
 
     /// For CLIENT NO-TOUCH.
     package static func markAsNoTouch(_ read: inout [UInt8]) { read[3] |= UInt8(Self.noTouchBit >> 8) }
+
+    static func insert(ticket: [UInt8], _ command: inout [UInt8]) {
+        command[3] |= UInt8(Self.ticketBit >> 8)
+        command.insert(contentsOf: ticket, at: Self.headBytes)
+    }
 
     package static func begin(_ id: CommandID, database: Int = 0, argumentCount: Int, into out: inout [UInt8]) {
         Self.put(
@@ -322,7 +330,7 @@ package struct CommandReader {
     /// See `CommandCoding.markAsNoTouch`.
     package let isNoTouch: Bool
     private let bytes: UnsafeRawBufferPointer
-    private var offset = 8
+    private var offset = CommandCoding.headBytes
     private var remaining: UInt32
 
     /// How far a command was read: good for the same bytes, wherever they lie.
@@ -343,12 +351,24 @@ package struct CommandReader {
         guard bytes.count >= 8 else { return nil }
         self.bytes = bytes
         let word = UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self))
-        self.database = Int(word & ~CommandCoding.noTouchBit)
+        if word & CommandCoding.ticketBit != 0 {
+            self.offset += LaneTicket.encodedBytes
+            guard bytes.count >= self.offset else { return nil }
+        }
+        self.database = Int(word & ~(CommandCoding.noTouchBit | CommandCoding.ticketBit))
         self.isNoTouch = word & CommandCoding.noTouchBit != 0
         self.id =
             self.database < Databases.count
             ? CommandID(rawValue: UInt16(littleEndian: bytes.loadUnaligned(as: UInt16.self))) : nil
         self.remaining = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
+    }
+
+    /// The bytes of a command's `LaneTicket`, if it has one.
+    @inline(__always)
+    static func ticket(in command: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        let end = CommandCoding.headBytes + LaneTicket.encodedBytes
+        guard command.count >= end, command[3] & UInt8(CommandCoding.ticketBit >> 8) != 0 else { return nil }
+        return UnsafeRawBufferPointer(rebasing: command[CommandCoding.headBytes..<end])
     }
 
     package mutating func next() -> UnsafeRawBufferPointer? {

@@ -105,6 +105,7 @@ extension CacheMachine {
         case .bzpopmax: try self.bzpop(isLargest: true, &reply)
         case .bzmpop: try self.popNow(timeout: 0, &reply) { reply throws(CommandError) in try self.zmpop(&reply) }
         case .stand: try self.stand(&reply)
+        case .attach: try self.attach(&reply)
         case .eval: return self.eval(isName: false, &reply)
         case .evalRO: return self.eval(isName: false, isReadOnly: true, &reply)
         case .evalsha: return self.eval(isName: true, &reply)

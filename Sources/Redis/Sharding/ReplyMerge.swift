@@ -25,7 +25,7 @@ struct ShardReply: Equatable {
 
 /// How the shards' replies make the client's.
 enum ReplyMerge {
-    case first, sum, concatenation
+    case first, sum, greatest, concatenation
     /// MGET, with the shard of each key.
     case values(owners: [Int])
     /// SCRIPT EXISTS.
@@ -66,6 +66,7 @@ enum ReplyMerge {
             guard found.isEmpty else { return found[turn % found.count].reply }
             out.null()
         case .sum: out.integer(Int64(heads().reduce(0, +)))
+        case .greatest: out.integer(Int64(heads().max() ?? 0))
         case .concatenation:
             out.array(heads().reduce(0, +))
             return ShardReply(bytes: out.bytes + readers.flatMap(\.rest))

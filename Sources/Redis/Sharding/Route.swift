@@ -28,7 +28,7 @@ enum Route {
         }
         switch id {
         case .mget, .mset, .del, .unlink, .exists, .touch:
-            self = Self.byKey(id, arguments, map, isNoTouch: reader.isNoTouch)
+            self = Self.byKey(id, arguments, map, isNoTouch: reader.isNoTouch, ticket: LaneTicket(carriedBy: command))
         case .scan: self = Self.scan(arguments, map, listed: listed())
         case .keys: self = each(listed(), .concatenation)
         case .dbsize: self = each(listed(), .sum)
@@ -42,6 +42,7 @@ enum Route {
         case .function: self = .one(shard: 0)
         // Any shard may publish: a script, or a keyspace event. So each knows all subscriptions.
         case .flushdb, .flushall, .setting, .subscriptions: self = each(map.shards.indices, .first)
+        case .attach: self = each(map.shards.indices, .greatest)
         case .exec where use.slots?.lowerBound == use.slots?.upperBound:
             self = .error("CROSSSLOT a transaction is of one slot, and this one has a command for all shards")
         default: self = .error("CROSSSLOT Keys in request don't hash to the same slot")
@@ -50,9 +51,10 @@ enum Route {
 
     private static func error(_ text: String) -> Route { .divided([], .error(text)) }
 
-    private static func byKey(_ id: CommandID, _ arguments: [UnsafeRawBufferPointer], _ map: ShardMap, isNoTouch: Bool)
-        -> Route
-    {
+    /// - Parameter ticket: each part carries it, because each shard keeps its own replies.
+    private static func byKey(
+        _ id: CommandID, _ arguments: [UnsafeRawBufferPointer], _ map: ShardMap, isNoTouch: Bool, ticket: LaneTicket?
+    ) -> Route {
         let step = CommandTable.spec(id).keys.step
         guard arguments.count % step == 0 else { return .error("ERR wrong number of arguments for 'mset' command") }
         var words = [[UnsafeRawBufferPointer]](repeating: [], count: map.shards.count)
@@ -66,6 +68,7 @@ enum Route {
             CommandCoding.begin(id, argumentCount: words[shard].count, into: &command)
             for word in words[shard] { CommandCoding.append(word, into: &command) }
             if isNoTouch { CommandCoding.markAsNoTouch(&command) }
+            ticket?.stamp(&command)
             return Part(shard: shard, command: command)
         }
         return .divided(parts, id == .mget ? .values(owners: owners) : id == .mset ? .first : .sum)

@@ -9,21 +9,23 @@ struct Databases {
     /// Those that clients may select.
     static let count = 16
     /// Beyond theirs lie the areas of what is no key.
-    static let areas = 20
+    static let areas = 21
     static let scripts = 16
     static let subscriptions = 17
     static let definitions = 18
     /// From `Feature.installs` on.
     static let installation = 19
+    /// From `Feature.proxyLanes` on.
+    static let lanes = 20
 
     /// The area of each.
     var area: InlineArray<16, UInt8> = .init { UInt8($0) }
     /// Index of the last SWAPDB that it was part of: what WATCH is checked against.
     var swapped: InlineArray<16, LogIndex> = .init(repeating: 0)
     /// Keys, dead ones that are still there included, by area.
-    var keys: InlineArray<20, Int> = .init(repeating: 0)
+    var keys: InlineArray<21, Int> = .init(repeating: 0)
     /// Of them, those with an expiry.
-    var expiring: InlineArray<20, Int> = .init(repeating: 0)
+    var expiring: InlineArray<21, Int> = .init(repeating: 0)
 
     /// Whether no SWAPDB was ever done.
     var areUntouched: Bool {

@@ -28,7 +28,7 @@ package struct SlotUse: Equatable, Sendable {
         switch reader.id {
         case nil: break
         case .keys, .scan, .randomkey, .dbsize, .flushdb, .flushall, .swapdb, .script, .function, .setting,
-            .subscriptions:
+            .subscriptions, .attach:
             self.isUnbounded = true
         case let id? where CommandTable.spec(id).hasOneKey:
             if let key = reader.next() { self.add(key: key) }
