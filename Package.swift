@@ -86,12 +86,14 @@ let redis = folder(
             ] + collections),
         // Divides a client's commands among the shards of a cache, and joins their replies.
         layer("Sharding", ["Cache", "Catalog", "NodeCore", "Replication"] + collections),
+        // What `kintsugi proxy` decides for a Redis client, and what a node decides for such a proxy.
+        layer("RedisProxy", ["Cache", "Digests", "NodeCore", "Replication"] + collections),
         layer(
             "RedisServer",
             [
                 "Accounts", "AdminAPI", "Authentication", "CKintsugi", "Cache", "Catalog", "Digests", "Formats",
-                "Journal", "Listening", "Node", "NodeCore", "Platform", "Replication", "Sharding", "TLS", "Telemetry",
-                logging,
+                "Journal", "Listening", "Node", "NodeCore", "Platform", "RedisProxy", "Replication", "Sharding", "TLS",
+                "Telemetry", logging,
             ] + nio + collections),
         // Lua 5.1: liblua5.1-0-dev and lua-cjson-dev.
         .target(name: "CScripts", dependencies: ["CArithmetic"]),
@@ -246,8 +248,9 @@ let tools = folder(
             "Simulation",
             [
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
-                "NodeCore", "PageStore", "Pages", "Platform", "Replication", "Sharding",
+                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "Sharding",
             ] + collections),
+        layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),
         .executableTarget(name: "seeds", dependencies: ["NodeCore", "Replication", "Simulation"]),
     ])
@@ -269,6 +272,8 @@ let testTargets: [Target] = [
     tests(of: "Archiving", ["Formats", "Replication"]),
     tests(of: "Catalog", ["Accounts", "Replication"]),
     tests(of: "Sharding", ["Cache", "NodeCore", "Replication"]),
+    tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
+    tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(

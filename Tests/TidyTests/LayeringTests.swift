@@ -26,6 +26,8 @@ import Testing
         "PostgresMessages": [],
         "PostgresSimulation": [],
         "PostgresLanguage": ["CPgQuery", "Glibc"],
+        "ProxyRouting": [],
+        "RedisProxy": ["Digests"],
         "Replication": [],
         "SQLText": [],
     ]

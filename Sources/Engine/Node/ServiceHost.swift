@@ -82,6 +82,9 @@ package struct ServiceHost {
 
     // MARK: Exports
 
+    package func strategy(of space: GroupID) -> Strategy? { self.node.core.space(of: space)?.strategy }
+    /// A recovery or a change of strategy raises it.
+    package func era(of group: GroupID) -> UInt32 { self.node.core.era(of: group) }
     package func hasCopy(of space: GroupID) -> Bool { self.node.core.answersFromCopy(space) }
     package func appliedIndex(of space: GroupID) -> LogIndex? { self.node.core.appliedIndex(of: space) }
 

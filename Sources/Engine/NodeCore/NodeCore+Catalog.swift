@@ -12,6 +12,7 @@ extension NodeCore {
     package var agreedVersion: UInt16 { self.table.agreedVersion }
 
     package func space(of group: GroupID) -> Space? { self.table.space(of: group) }
+    package func era(of group: GroupID) -> UInt32 { self.catalog.records[group]?.term.era ?? 0 }
     package func hasAgreed(on feature: Feature) -> Bool { self.table.hasAgreed(on: feature) }
     package func isUp(_ node: NodeID) -> Bool { self.roster.isUp(node) }
 }

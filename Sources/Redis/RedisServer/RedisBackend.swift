@@ -1,6 +1,7 @@
 package import AdminAPI
 package import Cache
 package import NodeCore
+package import RedisProxy
 package import Replication
 package import Sharding
 
@@ -52,6 +53,9 @@ package protocol RedisBackend: AnyObject {
     var supportsEviction: Bool { get }
     /// Changes when the space may have lost writes that this node's clients have seen.
     func rollbacks(of space: GroupID) -> Int
+
+    /// What a proxy knows a cache by. Nil if this node does not know the cache.
+    func mark(of space: GroupID) -> SpaceMark?
 
     /// Every node knows it.
     func supports(_ feature: Feature) -> Bool
@@ -167,4 +171,5 @@ extension RedisBackend {
     package func spreadDefinitions(of space: GroupID, _ completion: @escaping ([String]) -> Void) { completion([]) }
     package func shards(of space: GroupID) -> ShardMap? { nil }
     package func rollbacks(of space: GroupID) -> Int { 0 }
+    package func mark(of space: GroupID) -> SpaceMark? { nil }
 }

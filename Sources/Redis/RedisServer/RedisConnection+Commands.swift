@@ -339,6 +339,7 @@ extension RedisConnection {
     private func ping(_ arguments: RedisArguments) {
         guard arguments.count <= 2 else { return self.fail("ERR wrong number of arguments for 'ping' command") }
         guard !self.server.outage.affects(self.space) else {
+            if self.leaveToProxy() { return }
             return self.fail(
                 self.server.outage.isFenced
                     ? "MASTERDOWN \(Outage.fenceReason)"

@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import NodeCore
 import Platform
+import RedisProxy
 import Replication
 import Sharding
 
@@ -49,7 +50,8 @@ extension RedisConnection {
         if RequestWatch.hasBans, let reason = self.ban(on: command, in: space) {
             return self.refuse(saying: "ERR \(reason)", command)
         }
-        switch backend.submit(kind, command, from: self.id, to: space, mayWait: !self.intake.isEnded) {
+        let stamped = kind == .write ? self.proxy?.stamped(command) : nil
+        switch backend.submit(kind, stamped ?? command, from: self.id, to: space, mayWait: !self.intake.isEnded) {
         case .success(.accepted): break
         case .success(.queued): self.postpone(PostponedRequest(work: .queued(command)))
         case .failure(let refusal): self.refuse(refusal, command)
@@ -62,6 +64,7 @@ extension RedisConnection {
     }
 
     func refuse(_ refusal: Refusal, _ command: [UInt8]) {
+        if self.proxy?.leaves(after: refusal) == true, self.leaveToProxy() { return }
         switch refusal {
         case .busy, .malformed: self.refuse("BUSY too many requests are under way: try again", command)
         case .logFull:

@@ -3,6 +3,7 @@ import DequeModule
 import Listening
 import Logging
 import NIOCore
+import RedisProxy
 import Replication
 
 /// Replies in the order of their requests, and how a connection ends.
@@ -15,6 +16,7 @@ extension RedisConnection {
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
         if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
         if purpose == .definition, reply.first != 0x2d { return self.spreadDefinitions(then: Array(reply)) }
+        if purpose == .attachment { self.proxy?.attached(reply) }
         self.replies.answered(bytes: reply.count)
         self.measureReply(hasFailed: reply.first == 0x2d)
         self.noteAsked(-1, bytes: -bytes)
@@ -28,7 +30,7 @@ extension RedisConnection {
             // What is acknowledged is on a disk, which stands for the master's.
             self.replies.output.writeStaticString("*2\r\n:1\r\n")
             self.replies.output.writeBytes(reply)
-        case .command, .setting, .definition, .durability, .blocking, .trial, .administration:
+        case .command, .setting, .definition, .durability, .blocking, .trial, .administration, .attachment:
             if isSilent { break }
             if reply.first == 0x2d, self.replies.burst == 1, reply.starts(with: Self.nothingDone), self.failsAsAWhole {
                 // The one word on which common clients try again by themselves. They send their whole pipeline again, so it
@@ -156,6 +158,7 @@ extension RedisConnection {
 
     /// A local answer in RESP3, made by `body`.
     func answer(_ body: (inout ReplyBuffer) -> Void) {
+        if self.proxy?.isInDoubt == true, self.executing == nil, self.leaveToProxy() { return }
         self.local.removeAll()
         body(&self.local)
         self.local.bytes.withUnsafeBytes { self.server.statistics.replied($0) }

@@ -2,6 +2,7 @@ import Cache
 import DequeModule
 import NIOCore
 import NodeCore
+import RedisProxy
 
 /// Scripts that take long.
 ///
@@ -17,7 +18,9 @@ extension RedisConnection {
         var hasher = Hasher()
         hasher.combine(bytes: arguments[1])
         let script = hasher.finalize()
-        guard !self.server.clients(besides: self).triedScripts.contains(script), !self.intake.hasGivenUp else {
+        // A script that may have run must get that run's reply, and not a trial's.
+        let skipsTrial = self.intake.hasGivenUp || self.proxy?.isInDoubt == true
+        guard !self.server.clients(besides: self).triedScripts.contains(script), !skipsTrial else {
             return self.submit(spec, arguments)
         }
         self.onTrial = []
@@ -46,6 +49,7 @@ extension RedisConnection {
             self.noteAsked(0, bytes: command.count - bytes)
             self.isBlocked = false
             guard !self.isClosing else {
+                if self.leaveToProxy() { return }
                 return Array("-ERR nothing was written: the node is stopping\r\n".utf8).withUnsafeBytes(self.deliver)
             }
             self.askAgain(.write, command)

@@ -1,7 +1,8 @@
 import Cache
+import RedisProxy
 
-/// Commands that clients send as they connect, and that of restores. `CommandTable` does not list them, so no script,
-/// transaction or rule can name them.
+/// Commands that clients send as they connect, and those of restores and proxies. `CommandTable` does not list them, so no
+/// script, transaction or rule can name them.
 extension RedisConnection {
     private enum Unlisted: String {
         case readonly, readwrite, asking, module
@@ -17,6 +18,7 @@ extension RedisConnection {
     }
 
     func runUnlisted(_ arguments: RedisArguments) {
+        if self.port == .plain, arguments.isWord(0, ProxyRequest.name) { return self.runForProxy(arguments) }
         guard self.state.version == 3 || self.subscriptions.isEmpty, arguments[0].count <= 16,
             let command = Unlisted(rawValue: arguments.text(0).lowercased()),
             command != .asking || self.port == .cluster

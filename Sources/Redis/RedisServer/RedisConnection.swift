@@ -4,6 +4,7 @@ import Listening
 import Logging
 import NIOCore
 import Node
+import RedisProxy
 import Replication
 import Sharding
 
@@ -33,6 +34,8 @@ final class RedisConnection: ChannelInboundHandler {
         case trial(Int)
         /// `KINTSUGI …`: see `administer`.
         case administration
+        /// Of a proxy, to a lane.
+        case attachment
     }
 
     let id: ConnectionID
@@ -116,6 +119,8 @@ final class RedisConnection: ChannelInboundHandler {
     var remoteAddress = ""
     var localAddress = ""
     var redirection = Redirection()
+    /// Nil unless the client is `kintsugi proxy`.
+    var proxy: ProxiedConnection?
     var sentinelChannels: [SentinelChannel] = []
 
     /// Bytes of a transaction's watched keys, and of its commands: together one command's.
@@ -352,6 +357,7 @@ final class RedisConnection: ChannelInboundHandler {
 
     func command(_ input: UnsafeRawBufferPointer) {
         self.server.traffic.total.commands += 1
+        self.proxy?.beginRequest()
         if self.intake.parser.isUnquoted {
             let bytes = self.intake.parser.unquoted
             bytes.withUnsafeBytes { self.run(RedisArguments(bytes: $0, ranges: self.intake.parser.arguments)) }

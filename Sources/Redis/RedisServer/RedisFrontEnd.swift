@@ -171,6 +171,7 @@ extension RedisFrontEnd: CoreLoopClients {
         defer { self.server.repliesAt = nil }
         for reply in replies {
             let bytes = UnsafeRawBufferPointer(rebasing: bytes[reply.offset..<reply.offset + reply.count])
+            if self.leavesToProxy(after: reply, bytes) { continue }
             if let client = ShardRouter.client(behind: reply.client) {
                 self.deliver(bytes, ofShard: reply, to: client)
             } else {

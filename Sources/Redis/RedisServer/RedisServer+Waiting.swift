@@ -1,6 +1,7 @@
 import Cache
 import NIOCore
 import NodeCore
+import RedisProxy
 import Replication
 
 /// Carries out what `WaitingClients` decides.
@@ -10,7 +11,8 @@ extension RedisServer {
     /// - Returns: the command as it is to be sent; nil if it is none that waits.
     func noteWaiting(_ connection: RedisConnection, _ kind: RequestKind, _ command: [UInt8]) -> [UInt8]? {
         let now = NIODeadline.now()
-        guard let waiting = WaitingClients.Waiting(connection.id, kind, command, now: now) else { return nil }
+        let begun = now - .nanoseconds(Int64(min(connection.proxy?.waited ?? 0, now.uptimeNanoseconds)))
+        guard let waiting = WaitingClients.Waiting(connection.id, kind, command, now: begun) else { return nil }
         let clients = self.clients(besides: connection)
         self.followVersion(clients)
         clients.waiting.append(waiting)
@@ -128,6 +130,7 @@ extension RedisServer {
     }
 
     private func deliver(_ end: WaitingClients.End, to connection: RedisConnection) {
+        if end == .cutOff, connection.leaveToProxy() { return }
         end.reply.withUTF8Buffer { connection.deliver(UnsafeRawBufferPointer($0)) }
     }
 

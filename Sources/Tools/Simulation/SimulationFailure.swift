@@ -146,6 +146,8 @@ package enum SimulationInvariant: String, Sendable, CaseIterable {
     case promotionMissesNothing
     /// A node that knows of a promotion acknowledges no new write.
     case fencedNodesRefuse
+    /// A proxy's client gets the reply to each request, and stays connected, unless its cache may have lost writes.
+    case proxyHidesFaults
     /// The run comes to an end.
     case terminates
 }
@@ -275,4 +277,5 @@ package struct SimulationReport: Sendable {
     package var revocations = 0
     package var keyRotations = 0
     package var archive: ArchiveReport?
+    package var proxy = ProxyReport()
 }

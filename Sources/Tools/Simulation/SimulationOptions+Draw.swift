@@ -34,7 +34,7 @@ extension SimulationOptions {
         func pick<Element>(_ choices: [Element]) -> Element { choices[Int(random.below(UInt64(choices.count)))] }
         let others = Workload.allCases.filter {
             ![.database, .files, .zoned, .sharded, .moving, .access, .filling, .tracking, .transactions].contains($0)
-                && !$0.drawsSizes
+                && !$0.drawsSizes && !$0.hasProxy
         }
         var workload = pick(pick([others, [.database], [.files]]))
         let strategy = pick(Array(Strategy.allCases))

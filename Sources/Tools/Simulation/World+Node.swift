@@ -165,6 +165,8 @@ extension World {
         else {
             return false
         }
+        // A proxy needs all nodes upgraded.
+        if self.options.workload.hasProxy { return false }
         // It has no primary-backup for databases.
         if self.database != nil, self.mayLoseTails { return false }
         if self.evicting != nil || self.files != nil, !self.options.variation.upgradesEvictionAndFiles { return false }

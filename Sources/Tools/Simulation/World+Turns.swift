@@ -117,7 +117,7 @@ extension World {
         for (to, message) in core.effects.messages { self.post(message, from: node, to: to) }
         self.flush(node)
         if core.effects.hasNewRegister { self.keepRegister(of: node) }
-        self.placed?.noteSkips(core.effects.events, node)
+        for load in self.loads { load.noteSkips(core.effects.events, node) }
         for var reply in core.effects.replies where reply.client < NodeChanges.firstClient {
             let bytes = core.effects.replyBytes[reply.offset..<reply.offset + reply.count]
             if self.traps != nil, bytes.elementsEqual(SimulatedTraps.replyToSkipped) { reply.outcome = .notWritten }

@@ -170,14 +170,15 @@ package final class World {
         }
         if workload == .applications { self.applications = add(ApplicationLoad(self)) }
         if workload.placesSpaces { self.placed = add(PlacedLoad(self)) }
-        if workload == .zoned || workload == .sharded { self.zones = add(ZoneLoad(self)) }
-        if workload == .sharded { self.shards = add(ShardLoad(self)) }
+        if workload == .zoned || workload.hasShards { self.zones = add(ZoneLoad(self)) }
+        if workload.hasShards { self.shards = add(ShardLoad(self)) }
         if workload == .tracking { self.tracking = add(TrackingLoad(self)) }
         if workload == .evicting { self.evicting = add(EvictingLoad(self)) }
         if hasDatabase { self.database = add(DatabaseLoad(self)) }
         if workload == .filling { self.ballast = Ballast(self) }
         if workload.hasFiles { self.files = add(FilesLoad(self)) }
         if workload == .scaled { self.loads.append(ScaledLoad(self)) }
+        if workload.hasProxy { self.loads.append(ProxyLoad(self)) }
         if workload == .access { self.access = add(AccessLoad(self)) }
         if self.schedule.model[.nodeChange] + self.schedule.model[.drain] > 0 { self.changes = add(NodeChanges(self)) }
     }

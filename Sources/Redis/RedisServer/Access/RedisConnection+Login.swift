@@ -60,6 +60,7 @@ extension RedisConnection {
             guard self.enterFirstSpace(of: login.account) else { return false }
             self.become(login)
         case .undecided:
+            if self.leaveToProxy() { return false }
             self.fail("LOADING this node cannot check users just now: try again, or ask another node")
             return false
         case .defaultUser, .user, .wrong:

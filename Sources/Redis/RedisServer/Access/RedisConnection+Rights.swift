@@ -20,6 +20,7 @@ extension RedisConnection {
     private func renewLease(of user: RedisUser) -> Bool {
         user.validUntil = .uptimeNanoseconds(self.server.options.authenticator.leaseEnd)
         if self.lastCommandAt < user.validUntil { return true }
+        if self.leaveToProxy() { return false }
         self.fail("NOQUORUM nothing was written: this node cannot confirm the user's rights")
         self.closeAfterReplies()
         return false

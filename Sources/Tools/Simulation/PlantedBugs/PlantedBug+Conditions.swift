@@ -74,6 +74,9 @@ extension PlantedBug {
         case .evictsLocally, .evictsChangedKeys, .evictsByAmounts, .outrunsEviction: ["workload=evicting"]
         case .evictsUnwatched: ["workload=evicting", "faults=none", "ticks=300"]
 
+        // The proxy.
+        case .resendsWithoutTicket, .keepsOneReply, .resubscribes: ["workload=proxied"]
+
         // Databases.
         case .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages: ["workload=database"]
         case .fillsTheMargin: ["workload=filling", "faults=none", "ticks=10"]

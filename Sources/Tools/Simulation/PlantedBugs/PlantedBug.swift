@@ -102,6 +102,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case holdsNoWrites = "holds-no-writes"
     case promotesBeforeMarker = "promotes-before-marker"
     case comparesNoHistories = "compares-no-histories"
+    case resendsWithoutTicket = "resends-without-ticket"
+    case keepsOneReply = "keeps-one-reply"
+    case resubscribes
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -214,6 +217,9 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .promotesBeforeMarker: "A new site reads the last batches first, and then stores its marker."
         case .comparesNoHistories:
             "Nodes do not hear each other's landmarks, so a snapshot can replace another history."
+        case .resendsWithoutTicket: "A proxy's writes enter the log without their tickets."
+        case .keepsOneReply: "A lane keeps only its last reply, although the proxy lacks earlier ones."
+        case .resubscribes: "A proxy subscribes again at another node, and does not tell its client."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."

@@ -8,6 +8,8 @@ protocol SimulatedLoad: AnyObject {
     var hearsAdmissions: Bool { get }
     /// - Returns: false if the reply is for another load.
     func take(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool
+    /// Comes before a turn's replies, for clients that miss messages when their node skips entries.
+    func noteSkips(_ events: [NodeEvent], _ node: SimulatedNode)
     /// Also called for each node at the end of a run, passed or failed: no thread may outlive the world.
     func processEnded(at node: SimulatedNode)
     /// What it still waits for after the healing, in a few words. Nil once it has settled.
@@ -21,6 +23,7 @@ extension SimulatedLoad {
     func begin() {}
     var hearsAdmissions: Bool { false }
     func take(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool { false }
+    func noteSkips(_ events: [NodeEvent], _ node: SimulatedNode) {}
     func processEnded(at node: SimulatedNode) {}
     var lack: String? { nil }
     func checkEnd() throws {}

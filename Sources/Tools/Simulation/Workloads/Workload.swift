@@ -3,7 +3,8 @@ import Replication
 /// What clients ask, and how often.
 package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
-    case sharded, moving, access, filling, tracking, transactions, scaled
+    case sharded, moving, access, filling, tracking, transactions, scaled, proxied
+    case proxiedShards = "proxied-shards"
     case scaledDatabase = "scaled-database"
     case scaledFiles = "scaled-files"
 
@@ -31,11 +32,15 @@ package enum Workload: String, Sendable, CaseIterable {
         case .scaled: "beside `quiet`: 1 to 200 caches, some idle, with values and transactions of 1 byte to 8 MiB"
         case .scaledDatabase: "like `database`, with values and transactions of 1 byte to 12 MiB"
         case .scaledFiles: "like `files`, with objects of 1 byte to 1 GiB"
+        case .proxied: "beside `quiet`: clients of `kintsugi proxy`, with pipelines, a queue of jobs and a subscriber"
+        case .proxiedShards: "beside `sharded`: clients of `kintsugi proxy` use the sharded cache"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
 
-    var placesSpaces: Bool { [.placed, .zoned, .sharded, .moving, .tracking].contains(self) }
+    var placesSpaces: Bool { self.hasShards || [.placed, .zoned, .moving, .tracking].contains(self) }
+    var hasShards: Bool { self == .sharded || self == .proxiedShards }
+    var hasProxy: Bool { self == .proxied || self == .proxiedShards }
     var hasFiles: Bool { self == .files || self == .scaledFiles }
     package var drawsSizes: Bool { self == .scaled || self == .scaledDatabase || self == .scaledFiles }
 
@@ -45,7 +50,8 @@ package enum Workload: String, Sendable, CaseIterable {
         case .reads: 10
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles,
+            .proxied, .proxiedShards:
             60
         }
     }
@@ -56,7 +62,8 @@ package enum Workload: String, Sendable, CaseIterable {
         case .hot: 2...3
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
-            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles:
+            .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles,
+            .proxied, .proxiedShards:
             0...Clients.keys.count - 1
         }
     }
@@ -73,7 +80,7 @@ package enum Workload: String, Sendable, CaseIterable {
         let pause: Nanoseconds =
             [
                 .quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking,
-                .scaled, .scaledDatabase, .scaledFiles,
+                .scaled, .scaledDatabase, .scaledFiles, .proxied, .proxiedShards,
             ]
             .contains(self)
             ? .milliseconds(600) : .milliseconds(60)

@@ -1,0 +1,120 @@
+import Cache
+
+/// How the proxy carries one request to a node. The manual has the same table (docs/proxy.md).
+struct Handling: Equatable {
+    /// Which earlier requests may be unanswered when it is sent.
+    enum Order {
+        /// It may follow reads and writes.
+        case read
+        /// It may follow only writes, because a resent read must not see its client's later writes.
+        case write
+        /// It is part of a transaction, and does nothing yet.
+        case queued
+        /// It may follow only queued requests, and nothing may follow it.
+        case alone
+    }
+
+    /// What happens if its node fails before the reply has arrived.
+    enum Retry {
+        /// It is sent again, which is harmless.
+        case free
+        /// It is sent again with its ticket.
+        case ticketed
+        /// The client's connection is closed.
+        case never
+    }
+
+    var order: Order
+    var retry: Retry
+    /// It may wait for a key for any length of time.
+    var blocks = false
+    var change: ConnectionState.Change?
+
+    private static let read = Handling(order: .read, retry: .free)
+    private static let write = Handling(order: .write, retry: .ticketed)
+    /// The node may carry it out as a read.
+    private static let loneWrite = Handling(order: .alone, retry: .ticketed)
+    private static let once = Handling(order: .alone, retry: .never)
+
+    private static func changing(_ change: ConnectionState.Change) -> Handling {
+        Handling(order: .alone, retry: .free, change: change)
+    }
+
+    /// Nil for a request that gives its connection a state which cannot move to another node.
+    static func of(_ words: RequestWords, in state: ConnectionState) -> Handling? {
+        let spec = words[0].withUnsafeBytes { CommandTable.spec(named: $0) }
+        if state.isInTransaction { return Self.ofTransaction(spec) }
+        guard let spec else { return .once }
+        switch spec.kind {
+        case .read: return Self.ofRead(spec.id, words)
+        case .write: return Self.ofWrite(spec.id)
+        case .local: return Self.ofLocal(spec.id, words, in: state)
+        case .internal: return .once
+        }
+    }
+
+    private static func ofTransaction(_ spec: CommandSpec?) -> Handling? {
+        guard let spec else { return nil }
+        switch spec.id {
+        // It may follow commands that are not in the state yet, so the state cannot tell whether it writes.
+        case .exec: return Handling(order: .alone, retry: .ticketed, change: .execute)
+        case .discard: return .changing(.discard)
+        default:
+            guard spec.kind != .local || [.ping, .echo, .info, .time, .unwatch].contains(spec.id) else { return nil }
+            return Handling(order: .queued, retry: .free, change: .queue)
+        }
+    }
+
+    private static func ofRead(_ id: CommandID, _ words: RequestWords) -> Handling {
+        switch id {
+        case .watch: return .changing(.watch)
+        case .xread where words.contains(where: { $0.spells("block") }):
+            // Another node would take these for the stream's end at a later time, and skip the entries in between.
+            let startsAtEnd = words.contains { $0.spells("$") || $0.spells("+") }
+            return Handling(order: .alone, retry: startsAtEnd ? .never : .free, blocks: true)
+        default: return .read
+        }
+    }
+
+    private static func ofWrite(_ id: CommandID) -> Handling {
+        switch id {
+        case _ where id.blocks: Handling(order: .alone, retry: .ticketed, blocks: true)
+        case .sort, .georadius, .georadiusbymember, .script, .function: .loneWrite
+        // Outside a transaction, it only gets an error.
+        case .exec: .read
+        default: .write
+        }
+    }
+
+    private static func ofLocal(_ id: CommandID, _ words: RequestWords, in state: ConnectionState) -> Handling? {
+        switch id {
+        case .ping, .echo, .info, .role, .time, .lastsave, .command, .cluster, .auth, .discard: .read
+        case .multi: .changing(.begin)
+        case .unwatch: .changing(.unwatch)
+        // Each watched key would have to be restored in its own database.
+        case .select: state.isWatching ? nil : .changing(.set(.database))
+        case .hello: words.count == 1 ? .read : .changing(.set(words.count == 2 ? .version : .versionAndName))
+        case .client: Self.ofClient(words)
+        case .config: words.count > 1 && words[1].spells("get") ? .read : .once
+        // An attachment is a write behind all earlier ones, so at another node these wait for those too.
+        case .wait, .waitaof: Handling(order: .alone, retry: .ticketed, blocks: true)
+        case .subscribe, .psubscribe, .ssubscribe, .unsubscribe, .punsubscribe, .sunsubscribe, .monitor, .sync, .psync,
+            .replconf:
+            nil
+        default: .once
+        }
+    }
+
+    private static func ofClient(_ words: RequestWords) -> Handling? {
+        guard words.count > 2 else { return .read }
+        switch String(decoding: words[1].prefix(16), as: UTF8.self).lowercased() {
+        case "setname": return .changing(.set(.name))
+        case "setinfo": return .changing(.set(words[2].spells("lib-name") ? .libraryName : .libraryVersion))
+        case "no-evict": return .changing(.set(.noEvict))
+        case "no-touch": return .changing(.set(.noTouch))
+        case "kill", "unblock": return .once
+        case "tracking", "caching", "reply": return nil
+        default: return .read
+        }
+    }
+}

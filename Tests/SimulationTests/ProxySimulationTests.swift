@@ -1,0 +1,26 @@
+import Replication
+import Simulation
+import Testing
+
+/// Applications behind `kintsugi proxy`: `ProxyLoad` has the load, and `ProxyHistory` its checks.
+@Suite struct ProxySimulationTests {
+    @Test(arguments: Strategy.allCases, ["workload=proxied", "workload=proxied-shards+nodes=4"])
+    func eachCommandTakesEffectOnce(strategy: Strategy, options: String) throws {
+        let sweep = Sweep(1...14)
+        let reports = try sweep.map {
+            try World.run(SimulationOptions(token: "\($0)+\(options)+strategy=\(strategy.name)")).proxy
+        }
+        #expect(reports.reduce(0) { $0 + $1.replies } > sweep.share(of: 700))
+        guard strategy != .primaryBackup else { return }
+        #expect(reports.reduce(0) { $0 + $1.repeatedWrites } > sweep.share(of: 14), "replies are lost on the way")
+        #expect(reports.reduce(0) { $0 + $1.jobs } > sweep.share(of: 70))
+    }
+
+    @Test(arguments: ["elections", "disks", "states", "strategies", "nodes+ticks=400", "networks+ticks=600"])
+    func otherFaultsAreHiddenToo(faults: String) throws {
+        for seed in Sweep(1...7) {
+            let report = try World.run(SimulationOptions(token: "\(seed)+workload=proxied+faults=\(faults)"))
+            #expect(report.proxy.moves > 0)
+        }
+    }
+}
