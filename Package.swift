@@ -193,7 +193,7 @@ let tools = folder(
                 "Cache", "Catalog", "Client",
                 "Console", "Database", "Digests", "Drill", "Formats", "Journal", "Listening", "LocalCluster", "Mount",
                 "Node", "NodeCore", "Platform", "PointInTime", "PostgresAccess", "PostgresServer", "PostgresSimulation",
-                "RedisServer", "Replication", "S3Server",
+                "Proxy", "RedisProxy", "RedisServer", "Replication", "S3Server",
                 "SQLText", "Simulation", "StockPostgres", "TLS", "Telemetry", "Terminal", "Tickles", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
@@ -250,6 +250,14 @@ let tools = folder(
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
                 "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "Sharding",
             ] + collections),
+        // `kintsugi proxy`, and its choice of nodes, which knows no protocol.
+        layer(
+            "Proxy",
+            [
+                "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy", "RedisServer",
+                "Replication",
+                "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
+            ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),
         .executableTarget(name: "seeds", dependencies: ["NodeCore", "Replication", "Simulation"]),

@@ -36,7 +36,7 @@ public struct KintsugiCommand: ParsableCommand {
         ("Set up", [InitCommand.self, SetupCommand.self, ServeCommand.self, ConfigCommand.self]),
         ("Watch", [TopCommand.self, IncidentsCommand.self, AuditCommand.self]),
         ("Maintain", [NodeCommand.self, TransferCommand.self, KeyCommand.self, AuthorityCommand.self]),
-        ("Work with data", [FilesCommand.self, MountCommand.self, DatabaseCommand.self]),
+        ("Work with data", [FilesCommand.self, MountCommand.self, DatabaseCommand.self, ProxyCommand.self]),
         (
             "Repair",
             [

@@ -17,10 +17,15 @@ struct ConnectCommand: ParsableCommand {
               kintsugi connect orders --user shop
               eval "$(kintsugi connect orders --user shop --password-file shop.password)"
               kintsugi connect --haproxy > haproxy.cfg
+              kintsugi connect --proxy --output shop.conf \\
+                --user shop --password-file shop.password
             """)
 
     @Argument(help: "The space's name.") var name = ""
     @Flag(help: "Print a whole configuration for HAProxy instead, which serves all spaces.") var haproxy = false
+    @Flag(help: "Write a file for `kintsugi proxy` instead, with the nodes, their authority and the user's login.")
+    var proxy = false
+    @Option(help: ArgumentHelp("Where --proxy writes its file.", valueName: "file")) var output: String?
     @Option(
         help: ArgumentHelp(
             "Where the application has the certificate authority. Default: that of --tls-ca, or ca.pem.",
@@ -38,14 +43,29 @@ struct ConnectCommand: ParsableCommand {
     private var user: String { self.target.user ?? Account.defaultName }
 
     func validate() throws {
+        guard self.proxy == (self.output != nil) else { throw ValidationError("--proxy and --output go together.") }
+        if self.proxy { return try self.validateProxy() }
         if self.name.isEmpty, !self.haproxy { throw ValidationError("Name a space, or give --haproxy.") }
         if self.haproxy, self.target.json { throw ValidationError("--haproxy prints no JSON.") }
+    }
+
+    private func validateProxy() throws {
+        guard self.name.isEmpty, !self.haproxy, !self.target.json, self.caFile == nil else {
+            throw ValidationError("--proxy serves all caches, and takes no space, --haproxy, --ca-file or --json.")
+        }
+        guard self.target.trust.certificate == nil else {
+            throw ValidationError("The proxy cannot show a client certificate.")
+        }
     }
 
     func run() throws {
         var (view, isUser) = try self.logIn()
         let nodes = try decoded(NodeList.self, view.askOne(.node(.list)).text).nodes
         let addresses = ClientAddresses(nodes: nodes, statuses: view.statuses())
+        if let output {
+            let redis = addresses.all(for: "redis")
+            return try self.writeProxyFile(to: output, nodes: redis, access: view.access, isUser: isUser)
+        }
         let authority = view.access.tls.map { _ in self.caFile ?? self.target.trust.authority ?? "ca.pem" }
         if self.haproxy {
             return print(addresses.haproxyConfiguration(authority: authority.map(KeptSettings.anchored)))

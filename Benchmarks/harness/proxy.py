@@ -1,0 +1,72 @@
+"""`kintsugi proxy` as a process, and the clients of an application that never retries."""
+
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any, Self
+from urllib.error import HTTPError
+from urllib.request import ProxyHandler, build_opener
+
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Failure, eventually
+
+
+class Proxy:
+    """It takes `port` for Redis, and the next one for HTTP. Leaving its `with` block kills it."""
+
+    def __init__(self, binary: Path, file: Path, port: int, password: str | None = None) -> None:
+        self.file = file
+        self.port = port
+        self.password = password
+        self._log = file.with_suffix(".log")
+        addresses = ["--redis-listen", f"{HOST}:{port}", "--http-listen", f"{HOST}:{port + 1}"]
+        with self._log.open("w") as log:
+            self.process = subprocess.Popen([binary, "proxy", file, *addresses], env=ENVIRONMENT, stderr=log)
+
+    def __enter__(self) -> Self:
+        eventually("the proxy to listen", self._is_listening)
+        return self
+
+    def __exit__(self, error: object, *_: object) -> None:
+        self.process.kill()
+        self.process.wait()
+        if error:
+            print("--- proxy", self.log, sep="\n", file=sys.stderr)
+
+    def _is_listening(self) -> bool:
+        if self.process.poll() is not None:
+            raise Failure(f"the proxy exited with {self.process.returncode}: {self.log}")
+        return "serving Redis clients" in self.log
+
+    @property
+    def log(self) -> str:
+        return self._log.read_text()
+
+    @property
+    def node_port(self) -> int:
+        """The Redis port of the node that new clients go to."""
+        return int(eventually("a node", lambda: re.findall(r"using node \S+:(\d+)", self.log))[-1])
+
+    def client(self, **options: Any) -> Any:
+        """It has one connection, and neither a timeout nor retries."""
+        settings: dict[str, Any] = {"password": self.password, "socket_timeout": None} | options
+        return redis.Redis(HOST, self.port, retry=Retry(NoBackoff(), 0), single_connection_client=True, **settings)
+
+    def get(self, path: str) -> tuple[int, str]:
+        try:
+            with build_opener(ProxyHandler({})).open(f"http://{HOST}:{self.port + 1}{path}", timeout=TIMEOUT) as answer:
+                return answer.status, answer.read().decode()
+        except HTTPError as refusal:
+            return refusal.code, refusal.read().decode()
+
+    def metric(self, name: str) -> int:
+        lines = self.get("/metrics")[1].splitlines()
+        return next(int(line.split()[1]) for line in lines if line.startswith(f"kintsugi_proxy_{name} "))
+
+    def reload(self) -> None:
+        self.process.send_signal(signal.SIGHUP)

@@ -1,0 +1,150 @@
+package import Client
+import Listening
+import NIOCore
+import NIOHTTP1
+import NIOPosix
+import ProxyRouting
+import RedisProxy
+import Replication
+
+/// A running `kintsugi proxy`, as other threads see it. All its work is done on one event loop.
+package struct RunningProxy: Sendable {
+    private let loop: any EventLoop
+    private let server: NIOLoopBound<ProxyServer>
+
+    /// - Parameter log: takes a line for the operator, on the loop.
+    package init(_ access: ClusterAccess, log: @escaping @Sendable (String) -> Void) throws {
+        let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+        self.loop = loop
+        self.server = try loop.submit { NIOLoopBound(ProxyServer(access, on: loop, log: log), eventLoop: loop) }.wait()
+    }
+
+    /// - Returns: the port, which the system chooses if the address has 0.
+    package func listenForRedis(at address: HostPort) throws -> Int {
+        try self.loop.flatSubmit { self.server.value.listenForRedis(at: address) }.wait()
+    }
+
+    /// For `/readyz` and `/metrics`.
+    package func listenForHTTP(at address: HostPort) throws -> Int {
+        try self.loop.flatSubmit { self.server.value.listenForHTTP(at: address) }.wait()
+    }
+
+    package func reload(_ access: ClusterAccess) { self.loop.execute { self.server.value.reload(access) } }
+
+    /// Takes no more clients or requests, and returns when those that have arrived are answered.
+    package func drain() { try? self.loop.flatSubmit { self.server.value.drain() }.wait() }
+}
+
+/// The proxy's listeners and clients.
+final class ProxyServer {
+    /// Each takes two descriptors, and a lane in each cache that it writes to.
+    private static let maxClients = 4000
+    /// With so many bytes of replies unread, the proxy stops reading from the node. Clients may send a whole pipeline before
+    /// they read.
+    private static let maxUnreadBytes = 128 << 20
+    private static let tickInterval = TimeAmount.milliseconds(20)
+    private static let longestDrain = TimeAmount.seconds(10)
+
+    let nodes: NodeWatch
+    private let loop: any EventLoop
+    private var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
+    private var listeners: [any Channel] = []
+    private var clients: [ObjectIdentifier: RedisClientConnection] = [:]
+    private var moveCount = 0
+    private var whenDrained: EventLoopPromise<Void>?
+
+    init(_ access: ClusterAccess, on loop: any EventLoop, log: @escaping (String) -> Void) {
+        self.loop = loop
+        self.nodes = NodeWatch(access, on: loop, log: log)
+        self.tick()
+    }
+
+    private func tick() {
+        self.loop.assumeIsolated().scheduleTask(in: Self.tickInterval) { self.tick() }
+        let now = Instant.current
+        self.nodes.tick(now: now)
+        for client in self.clients.values { client.tick(now: now) }
+    }
+
+    func reload(_ access: ClusterAccess) {
+        self.nodes.replaceAccess(by: access)
+        for client in self.clients.values { client.replaceLogin(by: access.login) }
+    }
+
+    func drain() -> EventLoopFuture<Void> {
+        let promise = self.whenDrained ?? self.loop.makePromise(of: Void.self)
+        self.whenDrained = promise
+        self.loop.scheduleTask(in: Self.longestDrain) { promise.succeed() }
+        for listener in self.listeners { listener.close(promise: nil) }
+        for client in self.clients.values { client.endInput() }
+        if self.clients.isEmpty { promise.succeed() }
+        return promise.futureResult
+    }
+
+    // MARK: Listeners
+
+    func listenForRedis(at address: HostPort) -> EventLoopFuture<Int> {
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
+        let bootstrap = ServerBootstrap(group: self.loop)
+            .serverChannelOption(.backlog, value: 4096)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelOption(
+                .writeBufferWaterMark, value: .init(low: Self.maxUnreadBytes / 2, high: Self.maxUnreadBytes)
+            )
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
+            }
+        return self.bind(bootstrap, to: address)
+    }
+
+    func listenForHTTP(at address: HostPort) -> EventLoopFuture<Int> {
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
+        let bootstrap = ServerBootstrap(group: self.loop).childChannelInitializer { channel in
+            channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.configureHTTPServerPipeline()
+                try channel.pipeline.syncOperations.addHandler(StatusConnection { bound.value.status })
+            }
+        }
+        return self.bind(bootstrap, to: address)
+    }
+
+    private func bind(_ bootstrap: ServerBootstrap, to address: HostPort) -> EventLoopFuture<Int> {
+        let bound = NIOLoopBound(self, eventLoop: self.loop)
+        return bootstrap.serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .bind(address: address.host, port: address.port)
+            .map { channel in
+                bound.value.listeners.append(channel)
+                return channel.localAddress?.port ?? address.port
+            }
+    }
+
+    // MARK: Clients
+
+    private func accept(_ channel: any Channel) throws {
+        guard self.clients.count < Self.maxClients, self.whenDrained == nil else {
+            let refusal = ByteBuffer(string: "-ERR max number of clients reached\r\n")
+            return channel.writeAndFlush(refusal).whenComplete { _ in channel.close(promise: nil) }
+        }
+        let session = RedisSession(login: self.nodes.access.login, lane: self.lanes.take())
+        let client = RedisClientConnection(of: self, session: session)
+        try channel.pipeline.syncOperations.addHandler(client)
+        self.clients[ObjectIdentifier(client)] = client
+    }
+
+    func noteMove() { self.moveCount += 1 }
+
+    func closed(_ client: RedisClientConnection, lane: Lane) {
+        self.clients[ObjectIdentifier(client)] = nil
+        self.lanes.giveBack(lane)
+        if self.clients.isEmpty { self.whenDrained?.succeed() }
+    }
+
+    private var status: ProxyStatus {
+        ProxyStatus(
+            clients: self.clients.count, servingNodes: self.nodes.choice.wellCount, nodeChanges: self.nodes.changeCount,
+            reconnections: self.moveCount)
+    }
+}
+
+@available(*, unavailable)
+extension ProxyServer: Sendable {}

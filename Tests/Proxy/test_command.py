@@ -1,0 +1,148 @@
+"""`kintsugi connect --proxy`, and how `kintsugi proxy` starts, reloads and stops."""
+
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import redis
+
+from harness.local import LocalCluster
+from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
+from harness.proxy import Proxy
+from harness.testing import BINARY, PASSWORD, PORT, refusal, space
+
+PROXY_PORT = PORT + 900
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(BINARY, tmp_path_factory.mktemp("command"), PORT) as cluster:
+        cluster.require_password(PASSWORD)
+        cluster.start(*NODES)
+        yield cluster
+
+
+@pytest.fixture
+def file(cluster: Cluster, tmp_path: Path) -> Path:
+    cluster.say("connect", "--proxy", "--output", str(tmp_path / "proxy.conf"))
+    return tmp_path / "proxy.conf"
+
+
+def run_proxy(*words: object) -> subprocess.CompletedProcess[str]:
+    command = [str(BINARY), "proxy", *map(str, words)]
+    return subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+
+
+def add_user(cluster: Cluster, name: str, right: str, folder: Path) -> tuple[Path, str]:
+    """A user with a cache of the same name. Returns the proxy's file, and the password."""
+    space(cluster, f"create {name}")
+    password = cluster.ask("user", "add", name, "--space", name, "--can", right)["password"]
+    (folder / "password").write_text(password)
+    login = ["--user", name, "--password-file", str(folder / "password"), "--connect", cluster.address(1, "redis")]
+    cluster.run("connect", *login, "--proxy", "--output", str(folder / "user.conf"))
+    return folder / "user.conf", password
+
+
+def test_a_command_gets_the_url_and_gives_its_exit_code(file: Path) -> None:
+    program = "import os, redis, sys; sys.exit(redis.from_url(os.environ['REDIS_URL']).incrby('code', 7))"
+    assert run_proxy(file, "--", sys.executable, "-c", program).returncode == 7
+
+
+def test_a_command_gets_the_proxys_signals(file: Path) -> None:
+    program = "import signal; print(flush=True); signal.pause()"
+    words = [str(BINARY), "proxy", str(file), "--", sys.executable, "-c", program]
+    with subprocess.Popen(words, env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as proxy:
+        assert proxy.stdout and proxy.stderr
+        proxy.stdout.readline()
+        next(line for line in proxy.stderr if "serving Redis clients" in line)
+        proxy.terminate()
+        assert proxy.wait(TIMEOUT) == 128 + 15
+
+
+def test_what_would_give_the_password_away_is_refused(cluster: Cluster, file: Path) -> None:
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert "--allow-remote" in run_proxy(file, "--redis-listen", f"0.0.0.0:{PROXY_PORT}").stderr
+    file.chmod(0o640)
+    refused = run_proxy(file)
+    assert (refused.returncode, "chmod 600" in refused.stderr) == (78, True)
+    assert "--password-file" in refusal(cluster, f"connect --user nobody --proxy --output {file}")
+
+
+def test_a_user_has_its_own_rights_until_it_is_removed(cluster: Cluster, tmp_path: Path) -> None:
+    file, password = add_user(cluster, "shop", "write", tmp_path)
+    with Proxy(BINARY, file, PROXY_PORT, password) as proxy:
+        client = proxy.client()
+        assert client.set("key", "value")
+        with pytest.raises(redis.AuthenticationError):
+            proxy.client(password=PASSWORD)
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.client_list()
+
+        cluster.ask("user", "remove", "shop")
+        with pytest.raises(redis.RedisError):
+            client.get("key")
+        with pytest.raises(redis.AuthenticationError):
+            proxy.client().get("key")
+
+
+def test_a_reader_gets_the_nodes_own_refusal(cluster: Cluster, tmp_path: Path) -> None:
+    file, password = add_user(cluster, "reports", "read", tmp_path)
+    with Proxy(BINARY, file, PROXY_PORT, password) as proxy:
+        client = proxy.client()
+        with pytest.raises(redis.exceptions.NoPermissionError, match="'set' command"):
+            client.set("key", "value")
+        assert client.get("key") is None
+
+
+def test_large_values_and_long_pipelines_pass(file: Path) -> None:
+    with Proxy(BINARY, file, PROXY_PORT, PASSWORD) as proxy:
+        client = proxy.client()
+        value = b"\r\n" * 1_000_000
+        client.set("large", value)
+        assert client.getdel("large") == value
+        pipeline = client.pipeline(transaction=False)
+        for _ in range(2500):
+            pipeline.incr("long")
+        assert pipeline.execute() == list(range(1, 2501))
+
+
+def test_a_client_that_ends_with_nonsense_gets_its_earlier_replies(file: Path) -> None:
+    with Proxy(BINARY, file, PROXY_PORT, PASSWORD), socket.create_connection((HOST, PROXY_PORT), TIMEOUT) as client:
+        client.sendall(f"AUTH {PASSWORD}\r\nINCR inline\r\n*x\r\n".encode())
+        assert client.makefile("rb").read() == b"+OK\r\n:1\r\n-ERR Protocol error: invalid multibulk length\r\n"
+
+
+def test_it_starts_without_a_node_reloads_learns_the_others_and_drains(cluster: Cluster, tmp_path: Path) -> None:
+    file = tmp_path / "proxy.conf"
+    file.touch(0o600)
+    file.write_text(f"nodes: {HOST}:{PROXY_PORT + 2}\npassword: {PASSWORD}\n")
+    with Proxy(BINARY, file, PROXY_PORT, PASSWORD) as proxy:
+        assert proxy.get("/readyz")[0] == 503
+        waiting = socket.create_connection((HOST, PROXY_PORT), TIMEOUT)
+        waiting.sendall(f"AUTH {PASSWORD}\r\nINCR held\r\n".encode())
+
+        file.write_text("nonsense")
+        proxy.reload()
+        eventually("the complaint", lambda: "The former settings stay" in proxy.log)
+        file.write_text(f"nodes: {cluster.address(2, 'redis')}\npassword: {PASSWORD}\n")
+        proxy.reload()
+        eventually("all nodes", lambda: proxy.metric("serving_nodes") == len(NODES))
+        assert proxy.get("/readyz")[0] == 200
+
+        proxy.process.terminate()
+        with waiting:
+            assert waiting.makefile("rb").read() == b"+OK\r\n:1\r\n"
+        assert proxy.process.wait(TIMEOUT) == 0
+
+
+@pytest.mark.parametrize("flags", [(), ("--tls",)])
+def test_a_local_cluster_needs_no_user(tmp_path: Path, flags: tuple[str, ...]) -> None:
+    with LocalCluster(BINARY, tmp_path / "cluster", PORT + 20) as local:
+        local.start(1, *flags)
+        local.say("connect", "--proxy", "--output", tmp_path / "local.conf")
+        assert ("BEGIN CERTIFICATE" in (tmp_path / "local.conf").read_text()) == bool(flags)
+        with Proxy(BINARY, tmp_path / "local.conf", PROXY_PORT) as proxy:
+            assert proxy.client().incr("counter") == 1
