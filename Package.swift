@@ -86,12 +86,14 @@ let redis = folder(
             ] + collections),
         // Divides a client's commands among the shards of a cache, and joins their replies.
         layer("Sharding", ["Cache", "Catalog", "NodeCore", "Replication"] + collections),
+        // What `kintsugi proxy` decides for a Redis client, and what a node decides for such a proxy.
+        layer("RedisProxy", ["Cache", "Digests", "NodeCore", "Replication"] + collections),
         layer(
             "RedisServer",
             [
                 "Accounts", "AdminAPI", "Authentication", "CKintsugi", "Cache", "Catalog", "Digests", "Formats",
-                "Journal", "Listening", "Node", "NodeCore", "Platform", "Replication", "Sharding", "TLS", "Telemetry",
-                logging,
+                "Journal", "Listening", "Node", "NodeCore", "Platform", "RedisProxy", "Replication", "Sharding", "TLS",
+                "Telemetry", logging,
             ] + nio + collections),
         // Lua 5.1: liblua5.1-0-dev and lua-cjson-dev.
         .target(name: "CScripts", dependencies: ["CArithmetic"]),
@@ -191,7 +193,7 @@ let tools = folder(
                 "Cache", "Catalog", "Client",
                 "Console", "Database", "Digests", "Drill", "Formats", "Journal", "Listening", "LocalCluster", "Mount",
                 "Node", "NodeCore", "Platform", "PointInTime", "PostgresAccess", "PostgresServer", "PostgresSimulation",
-                "RedisServer", "Replication", "S3Server",
+                "Proxy", "RedisProxy", "RedisServer", "Replication", "S3Server",
                 "SQLText", "Simulation", "StockPostgres", "TLS", "Telemetry", "Terminal", "Tickles", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
@@ -246,8 +248,17 @@ let tools = folder(
             "Simulation",
             [
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
-                "NodeCore", "PageStore", "Pages", "Platform", "Replication", "Sharding",
+                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "Sharding",
             ] + collections),
+        // `kintsugi proxy`, and its choice of nodes, which knows no protocol.
+        layer(
+            "Proxy",
+            [
+                "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy", "RedisServer",
+                "Replication",
+                "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
+            ] + nio + collections),
+        layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),
         .executableTarget(name: "seeds", dependencies: ["NodeCore", "Replication", "Simulation"]),
     ])
@@ -269,6 +280,8 @@ let testTargets: [Target] = [
     tests(of: "Archiving", ["Formats", "Replication"]),
     tests(of: "Catalog", ["Accounts", "Replication"]),
     tests(of: "Sharding", ["Cache", "NodeCore", "Replication"]),
+    tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
+    tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(

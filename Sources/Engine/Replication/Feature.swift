@@ -105,6 +105,8 @@ package enum Feature: Sendable {
     case countedExtents
     /// A new space of kind `postgres` with the locale `C` gets that, and not `C.UTF-8`.
     case plainLocale
+    /// A cache keeps the replies to a proxy's writes, which may then be sent again through another node.
+    case proxyLanes
 
     /// The protocol version that introduced it.
     @inlinable
@@ -129,7 +131,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents, .plainLocale:
+            .countedExtents, .plainLocale, .proxyLanes:
             10
         }
     }
