@@ -168,7 +168,8 @@ def test_an_outdated_statement_closes_its_session_only_when_it_is_used(shop):
         wires[0].prepare(b"a", texts[b"a"])
         assert wires[0].exec_prepared(b"a", []).nfields == 2
         for wire, name in zip(wires, [b"c", b"a", b"b"], strict=True):
-            assert b"prepared statement was outdated" in wire.exec_prepared(name, []).error_message
+            wire.exec_prepared(name, [])
+            assert b"prepared statement was outdated" in wire.error_message
             assert wire.status == ConnStatus.BAD
     shop.run("drop table wider")
 
@@ -244,6 +245,8 @@ def unfinished_handover(space, command):
 
 @pytest.mark.long
 def test_a_transfer_says_that_its_successor_has_died(cluster, shop, refusal):
+    """That is node 1, which is also the only one that the command was given."""
+    cluster.ask("transfer", "--group", "shop", "--to", "3")
     with unfinished_handover(shop, refusal) as (successor, _, answer, finish):
         cluster.kill(successor)
         finish()

@@ -30,7 +30,7 @@ struct TransferCommand: ParsableCommand {
         let up = statuses.filter { $0.state == .up }.map(\.id)
         guard let address = view.answering.first(where: { up.contains($0.id) })?.address else { throw view.silence }
         guard let before = ClusterView.leader(of: self.group, in: statuses) else {
-            let state = self.space.map {
+            let state = self.space(in: &view).map {
                 $0.postgres?.upgrade?.isUnderWay == true ? "is being upgraded" : "has no leader"
             }
             throw CommandFailure(
@@ -43,7 +43,7 @@ struct TransferCommand: ParsableCommand {
         }
         if let to, to == before { return self.show(from: before, to: to) }
         let began = monotonicNow()
-        lazy var isPostgres = self.space?.postgres != nil
+        var isPostgres = false
         var nextLook = Self.lookInterval
         while case let waited = monotonicNow() - began,
             waited < Self.patience || isPostgres && waited < Self.patienceWithPostgres
@@ -51,9 +51,12 @@ struct TransferCommand: ParsableCommand {
             if let now = ClusterView.leader(of: self.group, in: view.statuses()), now != before, self.to ?? now == now {
                 return self.show(from: before, to: now)
             }
-            if waited >= nextLook, isPostgres {
+            if waited >= nextLook {
                 nextLook = waited + Self.lookInterval
-                try self.expectSuccessor()
+                if let space = self.space(in: &view), space.postgres != nil {
+                    isPostgres = true
+                    try self.expectSuccessor(in: space)
+                }
             }
             usleep(20_000)
         }
@@ -64,8 +67,8 @@ struct TransferCommand: ParsableCommand {
     }
 
     /// Throws if the chosen node has failed, and another one serves.
-    private func expectSuccessor() throws {
-        guard let to, let space, let leader = space.leader,
+    private func expectSuccessor(in space: SpaceInfo) throws {
+        guard let to, let leader = space.leader,
             space.postgres?.copies.first(where: { $0.node == to })?.state == .down
         else { return }
         throw CommandFailure(
@@ -73,7 +76,11 @@ struct TransferCommand: ParsableCommand {
             message: "The group '\(self.group)' was not transferred: node \(to) is down, and node \(leader) leads it.")
     }
 
-    private var space: SpaceInfo? { try? SpaceCommand.space(named: self.group, self.target) }
+    /// The view also knows the other nodes, in case the one that the operator has named is down by now.
+    private func space(in view: inout ClusterView) -> SpaceInfo? {
+        let list = try? decoded(SpaceList.self, view.askOne(.space(.list)).text)
+        return list?.spaces.first { $0.name == self.group }
+    }
 
     private struct Output: Encodable {
         var group: String
