@@ -53,6 +53,8 @@ struct HandoverRaceTests {
     @Test(arguments: [(sentMegabytes: 20, seconds: 19), (sentMegabytes: 8, seconds: 13)])
     func itWaitsWhileTheSuccessorCatchesUp(sentMegabytes: UInt64, seconds: UInt64) {
         let space = ScriptedSpace()
+        // Otherwise the record drops the lags.
+        space.shared.quietly { $0.record.knowsSickness = true }
         space.beforeStep = { space in
             let sent = min(space.now.nanoseconds / .seconds(1), sentMegabytes)
             let lag = (20 - sent) << 20
