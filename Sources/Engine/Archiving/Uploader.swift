@@ -26,7 +26,9 @@ package import Replication
 package struct Uploader: Sendable {
     /// An idle cluster still stores a batch this often, which shows that it is alive and its archive complete.
     package static let heartbeat = Nanoseconds.seconds(5)
-    /// An archive that gets no batch for so long has no uploader.
+    /// An archive that gets no batch for 12 s, which is more than two heartbeats, has no uploader. So a restore waits
+    /// this long for a moment up to 60 s (`ArchiveStatus.maxLagMilliseconds`) past the archive's end, and is refused if
+    /// the archive has not reached the moment by then.
     package static let longestSilence = 2 * heartbeat + .seconds(2)
     /// At least one of so many consecutive batches has an index.
     package static let indexDistance: UInt64 = 16

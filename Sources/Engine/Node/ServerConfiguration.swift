@@ -32,8 +32,13 @@ package struct ServerConfiguration: Sendable {
     package var maxMemory: Int
     /// Bytes of state with which the kernel would kill the process: it ends before, and says so.
     package var memoryCeiling: Int
-    /// Bytes of log in memory: a quarter of the state's, within bounds. Up to three quarters where that is little: it has to hold what is
-    /// written during a snapshot.
+    /// The logs of all spaces together may take a quarter of `maxMemory`, between 64 MiB and 1 GiB. If `maxMemory` is
+    /// below 86 MiB they may take three quarters of it, and at least 32 MiB, because a log has to hold what is written
+    /// during a snapshot. Without a limit, failing snapshots would exhaust the memory of all replicas together.
+    ///
+    /// Writers are slowed from 62.5% of the limit. From 87.5% they wait, and get `BUSY` after `request-timeout`. The
+    /// logs can take up to twice the limit after a start, or if several spaces cannot take snapshots. See `LogLimit`
+    /// and decision 0016.
     package var maxLogBytes: Int
     package var requestTimeoutMilliseconds: Int
     package var segmentBytes: Int

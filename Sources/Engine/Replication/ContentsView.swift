@@ -12,8 +12,9 @@ package struct ContentsView: Equatable, Sendable {
     package var agreedVersion: UInt16
     /// Of this node.
     package var zone = Zone.unnamed
-    /// Changes from this instant on may not be archived yet, so chunks that lost their names since are kept. Nil without an
-    /// archive, or without the room.
+    /// Changes from this instant on may not be archived yet, so chunks that lost their names since are kept. It is nil
+    /// without an archive, and while the disk has no ample room (`DiskRoom.isAmple`). Such chunks are then deleted, so
+    /// that a failing target causes a gap in the archive, and never a full disk (decision 0058).
     package var unarchivedSince: Instant?
     /// The bytes that one copy of a space's contents may take, for the spaces that have such a limit.
     package var diskQuotas: [GroupID: Int] = [:]

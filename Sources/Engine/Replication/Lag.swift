@@ -66,6 +66,8 @@ struct Lag {
         return until > self.now ? until : nil
     }
 
+    /// A primary gathers entries that nobody waits for until they have 256 KiB, or the oldest has waited 5 ms, and then
+    /// sends them. Many small appends cost the primary and every disk more than a large one.
     private static let longestRest = (bytes: UInt64(256 << 10), time: Nanoseconds.milliseconds(5))
 
     /// How far the leader may commit while a member has only the entries up to `index`. O(log entries).

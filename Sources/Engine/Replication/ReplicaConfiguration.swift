@@ -17,9 +17,15 @@ public struct ReplicaConfiguration: Sendable {
     public var maxAppendBytes = 1 << 20
     /// Entries that are agreed already go to a peer only by `sendBacklog`.
     package var pacesBacklog = false
-    /// Proposals beyond this many bytes not yet committed are refused.
+    /// A leader may have 64 MiB of entries that are not committed yet. A node lowers this to a quarter of `maxLogBytes`
+    /// if that is less. Further proposals are refused as `full`, and their commands wait until entries commit.
     public var maxUncommittedBytes = 64 << 20
-    /// A replica on a sick disk takes in entries up to so many bytes. Its leader waits then.
+    /// A replica whose disk is sick keeps up to 64 MiB of entries that wait for that disk. A node lowers this to a
+    /// quarter of `maxLogBytes` if that is less.
+    ///
+    /// From half of the limit the replica detaches from its journal, and continues in memory only, so that its node
+    /// still serves reads (decision 0013). Under `primary-backup` it cannot detach (see `mayDetach`). It drops further
+    /// entries at the limit, and its clients' reads fail with `NOQUORUM`.
     public var maxMemoryBytes = 64 << 20
     /// A leader whose disk is full still proposes up to so many bytes.
     public var maxLastBytes = 1 << 20

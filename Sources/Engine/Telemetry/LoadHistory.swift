@@ -3,7 +3,9 @@ package import AdminAPI
 /// A node's requests in the last second, and in each of the last 60 minutes.
 package struct LoadHistory: Sendable {
     package private(set) var latest = NodeReport.Load(time: 0)
-    /// They follow the wall clock, so those of several nodes can be added. The last one is incomplete.
+    /// The last 60 minutes are kept for the console, and older ones are dropped. They are only in memory, so a restart
+    /// clears this node's part. They follow the wall clock, so those of several nodes can be added. The last one is
+    /// incomplete.
     package private(set) var minutes: [NodeReport.Load] = []
     private var minute = (counts: RequestCounts(), seconds: 0.0)
 

@@ -40,6 +40,9 @@ package struct Hello: Sendable, Equatable {
         return self.release.isEmpty ? unnumbered[self.highestVersion] : self.release
     }
 
+    /// A peer refuses a hello of more than 1,024 bytes. With a full `history`, that leaves about 400 bytes for all the
+    /// host names that a node announces. If they are longer, the hello leaves out the ports and the release, so peers
+    /// do not learn of the node's Sentinel and Cluster ports.
     static let maxBytes = 1024
 
     package func encoded() -> [UInt8] {

@@ -4,7 +4,9 @@
 
 /// Where all scripts of this process have their memory, one after the other.
 #define ARENA_BASE ((char *)0x1000000000)
-/// What every script may use.
+/// Every script may use 64 MiB. The output of `cjson`, `cmsgpack` or `struct`, and the arguments of one `redis.call`,
+/// are gathered outside the arena, and may repeat one string thousands of times. So each has this limit too. A script
+/// that exceeds one of these limits is ended, and from entry version 10 on it is undone.
 #define ARENA_BYTES ((size_t)64 << 20)
 /// With what a script may get in addition, for the replies of its calls.
 #define ARENA_MOST_BYTES (2 * ARENA_BYTES)

@@ -67,7 +67,11 @@ enum Work {
 }
 
 extension CacheMachine {
-    /// Bytes of one reply, beyond which the command is refused.
+    /// One reply may have 64 MiB. A command whose reply would be larger fails with an error.
+    ///
+    /// The limit also covers the values that `SORT` names with `BY` or `GET`, and the entries that `XCLAIM` names,
+    /// because a short command can name one long value any number of times. `XAUTOCLAIM` does not fail: it stops after
+    /// the entry that passes the limit, and returns a cursor.
     package static let maxReplyBytes = 64 << 20
     /// Bytes of the reply of a transaction or script that writes, or of a pop. It is in the state until its client has had it.
     package static let maxTransactionReplyBytes = 16 << 20

@@ -31,9 +31,14 @@ package struct RESPParser {
     private static let handshake: (UInt8, UInt8) = (0x16, 0x03)
     /// Told to it.
     package static let plainText = "this node speaks plain text, not TLS: redis:// in the place of rediss://"
+    /// A request may have 1,048,576 arguments, or 10 before the client has logged in. More are a protocol error, which
+    /// closes the connection.
     package static let maxArguments = 1 << 20
-    /// Of one argument, and of one command.
+    /// An argument that announces more bytes than this has an invalid length. `CONFIG GET` reports the number as
+    /// `proto-max-bulk-len`. A shorter argument must still fit into `maxCommandBytes`.
     package static let maxBulk = 512 << 20
+    /// A request may have 16 MiB, and before the client has logged in each argument may have 16 KiB. More is a protocol
+    /// error, which closes the connection.
     package static let maxCommandBytes = 16 << 20
 
     // How far the command that is not whole yet was read, so that each byte is looked at once.

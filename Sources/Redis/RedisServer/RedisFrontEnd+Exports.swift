@@ -14,7 +14,8 @@ import Replication
 /// 2. Snapshots are taken anyway, by copy-on-write beside the writes: the core loop has nothing more to do.
 /// 3. A thread reads the snapshot's file, and makes Redis's of it as the client takes it.
 extension RedisFrontEnd {
-    /// On their way at once: each reads as fast as its client takes it.
+    /// A node sends at most four exports at once, and refuses a further one with `BUSY`. Each has a thread that reads
+    /// as fast as its client takes the file.
     private static let maxCopies = 4
     private static let copyBytes = 256 << 10
 

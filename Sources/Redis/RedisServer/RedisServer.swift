@@ -21,14 +21,19 @@ package struct RedisServerOptions: Sendable {
     package var maxClients: Int
     var monitor: NodeMonitor?
     package var maxMemory: Int
-    /// Bytes of replies that wait for a client to read them, beyond which it is cut off.
+    /// So many bytes of replies may wait for a client to read them, 256 MiB by default. Beyond that the connection is
+    /// closed, unless one reply makes up half of those bytes. The node stops reading the client's requests only at half
+    /// of the limit, because most clients send a whole pipeline before they read.
+    ///
+    /// The same limit applies separately to a client's replies that wait for the reply of a slower shard.
     package var outputLimit: Int
     /// Bytes of requests and replies of all clients together, beyond which the largest is cut off.
     package var clientsLimit: Int
     /// So long a request waits until the node takes it in.
     package var requestTimeout = TimeAmount.seconds(5)
-    /// How long a client has for its password, and how many bytes it may send until then.
+    /// A client has 60 s to log in. After that its connection is closed.
     package var loginTimeout = TimeAmount.seconds(60)
+    /// A client may send 64 KiB before it has logged in. If it sends more, its connection is closed.
     package var maxBytesBeforeLogin = 64 << 10
     /// No longer than this for a node that starts: its client may know another one.
     package var patienceAtStart = TimeAmount.milliseconds(750)
@@ -165,6 +170,8 @@ package final class RedisServer {
             .serverChannelOption(.backlog, value: 4096)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 16 << 10, high: Self.uncountedBytes))
+            // One read takes at most 256 KiB. That also bounds a `SubscriptionBatch`: pipelined subscriptions share a
+            // log entry as far as one read brings them, and the rest follow in further entries.
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(
                 .recvAllocator, value: AdaptiveRecvByteBufferAllocator(minimum: 1024, initial: 4096, maximum: 1 << 18)

@@ -16,7 +16,7 @@ struct Subscription: Hashable, Comparable {
 
 /// Who of this node's clients listens to what in a space.
 struct Subscribers {
-    /// A subscriber's messages that wait for it to read them.
+    /// Up to 32 MiB of messages may wait for a subscriber to read them. Beyond that its connection is closed.
     static let maxUnsentBytes = 32 << 20
     /// A channel or pattern, and all names in one command of the log, have at most this many bytes.
     static let maxNameBytes = 13 << 20

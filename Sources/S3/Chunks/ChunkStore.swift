@@ -61,6 +61,8 @@ package final class ChunkStore: SpaceServer, Sendable {
     /// For what is on its way. Each block may be here twice, for this node's disk and for others; as much again is for what others
     /// bring, and for holders that lag.
     let room: Room
+    /// The cache of small contents takes up to a quarter of `files.memory`, in addition to that memory, and then drops
+    /// its oldest block. It exists because a read of small contents fetches whole blocks of 64 KiB (decision 0050).
     let blocks: Mutex<BlockCache>
     /// Told of each damaged copy, and when it is made good.
     let rot: @Sendable (ChunkRot) -> Void

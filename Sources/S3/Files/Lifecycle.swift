@@ -45,7 +45,9 @@ package struct Lifecycle: Hashable, Sendable {
         package var rule: [UInt8]
     }
 
+    /// A bucket may have 100 rules. A configuration with more is refused with 400.
     package static let maxRules = 100
+    /// A rule's `NewerNoncurrentVersions` may be at most 100. A configuration with more is refused with 400.
     package static let maxKeptVersions: UInt32 = 100
     private static let day: UInt64 = 86_400
 

@@ -26,7 +26,9 @@ final class KernelNames: Sendable {
 
     func with<Value: Sendable>(_ body: (inout KernelInodes) -> Value) -> Value { self.inodes.withLock { body(&$0) } }
 
-    /// The kernel lets go of inodes by itself only when the machine is short of memory.
+    /// Has the kernel drop the oldest files that are not open, once it remembers more than 65,536. Those are looked up
+    /// again when they are needed. So many files take about 160 MB, together with the cache of names. The kernel lets
+    /// go of inodes by itself only when the machine is short of memory.
     func trim(to limit: Int = 1 << 16) {
         let names = self.with { $0.surplus(over: limit) }
         if !names.isEmpty { self.notify(.surplus(names)) }

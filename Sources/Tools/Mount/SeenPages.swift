@@ -7,7 +7,8 @@ import Synchronization
 final class SeenPages {
     /// Limits the checksums of all files of a mount.
     final class Budget: Sendable {
-        /// These cover 4 GiB of files, and take about 30 MB.
+        /// These checksums cover 4 GiB of files that are opened with `O_RDWR`, and take about 30 MB. Further pages get
+        /// no checksum, so a mapping can overwrite another machine's bytes in them without an error.
         static let standardPages = 1 << 20
 
         private let limit: Int

@@ -315,7 +315,9 @@ package struct JournalPipeline: Sendable {
 
     private var canPromise: Bool { self.failure?.canPromise ?? false }
 
-    /// In order, as far as half of the reserve reaches: the other half is for votes.
+    /// Writes the waiting entries in order, as far as half of the reserve reaches, because the other half is for votes.
+    /// That is half of `journal.segment-bytes`, or 8 MiB by default. Further entries wait in memory, so after another
+    /// change of leader, reads can stop until there is room.
     private mutating func beginRest() -> Step? {
         guard self.canPromise, !self.waiting.isEmpty, !self.beginsSegment else { return nil }
         let (records, count, taken) = self.gather()

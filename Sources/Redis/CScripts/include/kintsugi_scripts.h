@@ -17,7 +17,9 @@ typedef struct kintsugi_script kintsugi_script;
 /// About five seconds. What Redis does in half a second has to fit, so nothing should be charged ten times its time there.
 static const int64_t KINTSUGI_SCRIPT_MOST_WORK = 5000000000;
 
-/// A reply that has passed this size is cut short, and of no use.
+/// A reply that has passed 16 MiB is cut short, and of no use. Tables that hold each other would otherwise make a reply
+/// without an end. The names and descriptions of a library's functions have the same limit in all, and registering a
+/// function beyond it fails with an error.
 static const size_t KINTSUGI_SCRIPT_MOST_REPLY_BYTES = 16 << 20;
 /// The same under `KINTSUGI_SCRIPT_UNDOABLE`.
 static const size_t KINTSUGI_SCRIPT_MOST_UNDOABLE_REPLY_BYTES = 64 << 20;

@@ -89,7 +89,9 @@ extension CacheMachine {
         self.expiries.next == .max ? nil : self.entryTime(atSteadyTime: UInt64(self.expiries.next) << 10)
     }
 
-    /// Keys that are freed after one entry, but for the last shard's: many end in one second where a job has filled the cache.
+    /// After one entry, no further shard is begun once 4,096 expired keys and fields are freed, and one hash loses at
+    /// most 4,096 fields. The rest are freed after later entries. The work is spread because many keys end in one
+    /// second where a job has filled the cache.
     private static let freedAtOnce = 4096
 
     /// Frees expired keys: called after each entry. Which ones follows from the contents and the state's time alone, so that

@@ -9,6 +9,9 @@ struct Tombstones {
     /// The index of the key's last write, above 16 bits of its hash. Ascending, with one for each tag.
     private(set) var words: [UInt64] = []
 
+    /// A cache has 256 shards per database with 16 tombstones each, and `default` has 4,096 with 4 each. A full shard
+    /// forgets its oldest tombstone, so a transaction that watches an absent key may abort needlessly. An exact answer
+    /// would make `WATCH` a write (decision 0041).
     static func capacity(shardCount: Int) -> Int { shardCount > 256 ? 4 : 16 }
 
     init(words: [UInt64] = []) { self.words = words }

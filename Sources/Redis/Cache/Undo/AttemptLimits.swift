@@ -5,7 +5,9 @@ package struct AttemptLimits {
     package var writeReplyBytes = CacheMachine.maxTransactionReplyBytes
     /// So much may be added beyond the entry's limit, because a script that has taken a job must be able to store it elsewhere.
     package var toleratedBytes = 1 << 20
-    /// So much may be kept for undoing beyond the entry's limit, or half of that limit if this is more.
+    /// Old values stay in memory until the attempt ends, and could amount to a second copy of the state (decision
+    /// 0076). They may exceed the entry's limit by 128 MiB, or by half of that limit if this is more. An attempt that
+    /// keeps more is undone, and fails with `OOM`.
     package var keptBytes = 128 << 20
     /// So much may be published even if the cache has no room, because a full cache still carries messages.
     package var messageBytes = 32 << 20

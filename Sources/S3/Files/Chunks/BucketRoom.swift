@@ -58,9 +58,12 @@ package struct BucketRoom: Equatable, Sendable {
         case overQuota
     }
 
-    /// Of small contents that are in no pack yet.
+    /// A bucket may have 16 MiB of small contents that are in no pack yet, or half of the spare room on the disks if
+    /// that is less. These contents are in memory, where they count toward `max-memory`, and up to one pack of them
+    /// (1 MiB) stays there at rest. Beyond the limit a write waits up to 5 s for the packing, and then gets 503.
     private static let maxBacklog = 16 * Pack.bytes
-    /// Nothing need be packed while there is less.
+    /// The limit is at least 2 MiB however little room the disks have, because nothing need be packed while there is
+    /// less.
     private static let restingBacklog = 2 * Pack.bytes
 
     /// `NodeRooms.available`.

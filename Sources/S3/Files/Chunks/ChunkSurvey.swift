@@ -12,7 +12,9 @@ package struct ChunkSurvey: Sendable {
     /// The work for one survey, beyond which the rest is left to the next.
     private static let maxChunks = 1024
     private static let maxReferences = 1 << 16
-    /// In blocks. A bucket keeps waste below this.
+    /// Sparse chunks are compacted only once that gains 64 blocks, which is 256 KiB. So a bucket's chunks can have as
+    /// many unused bytes as used ones, plus 256 KiB and one sparse pack. Compaction may take half of the disk's margin,
+    /// so that it finds room on a full disk (decision 0057).
     private static let leastGain = 64
 
     private let map: OrderedMap

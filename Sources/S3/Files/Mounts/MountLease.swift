@@ -5,8 +5,12 @@
 /// 2. The lease ends. SQLite on B rolls back, and writes a journal of its own.
 /// 3. A wakes, deletes B's journal, and reports a commit.
 package struct MountLease: Sendable {
-    /// A lease ends after so many periods without a command.
+    /// A lease ends after six periods without a command, which is 30 to 36 s.
+    ///
+    /// A mount opens files without telling the state, so a deleted file keeps its room until each lease has reported or
+    /// ended (decision 0063). That takes about 5 s, and up to 36 s if a mount is dead.
     package static let periods: UInt64 = 6
+    /// A period lasts at least 5 s. The next one begins with the entry that finds it over.
     package static let periodNanoseconds: UInt64 = 5_000_000_000
     /// For changes that no lock protects.
     package static let unfenced: UInt64 = 0

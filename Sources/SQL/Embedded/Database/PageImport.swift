@@ -5,6 +5,7 @@ package import Pages
 /// Every table is reached through page 1. So all other pages are committed first, behind a page 1 that lists no tables, and the
 /// real one comes last. Clients see an empty database, and then all of the file.
 package struct PageImport {
+    /// An import commits 4 MiB at a time, so that a file may be larger than a transaction.
     private static let batchPages = 1024
 
     /// Offsets in page 1.

@@ -6,7 +6,8 @@ package import Replication
 /// copy costs nothing and stays as it is while the original goes on, since what both have is shared. So a reader, a checkpoint and a
 /// transaction each simply have their own, and none waits for another.
 package struct PageTable: Sendable {
-    /// 16 GiB: numbers from outside are checked against it before memory is taken.
+    /// A database may have 16 GiB of pages. Page numbers from outside are checked against this count before memory is
+    /// taken. A write beyond it finds the database full, and the import of a larger file fails with `54000`.
     package static let maxCount: UInt32 = 1 << 22
 
     package private(set) var stored: StoredPages?

@@ -29,7 +29,7 @@ package final class PostgresServer: Sendable {
         package var monitor: NodeMonitor?
         package var router: (any SessionRouter)?
         package var maxClients = 1000
-        /// How long a client has to log in, from when it connects.
+        /// A client has 60 s to log in, from when it connects. After that its connection is closed.
         package var loginMilliseconds = 60_000
 
         package init(host: String, port: Int, password: String? = nil) {
@@ -45,7 +45,8 @@ package final class PostgresServer: Sendable {
     private let loop: any EventLoop
     private let state = Mutex(State())
     private let outage = Mutex(DatabaseOutage())
-    /// A whole database is coming in: it is in memory until it is complete, so there is one at a time.
+    /// A node imports one database at a time, and refuses a second import with `53300`. The imported pages stay in
+    /// memory until a checkpoint has written them.
     let isTakingPages = Mutex(false)
 
     private struct State {

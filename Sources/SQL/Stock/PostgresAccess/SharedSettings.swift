@@ -5,7 +5,8 @@ import SQLText
 /// What a user's session takes from the shared role of its right. PostgreSQL applies only the settings of the role that logs
 /// in, so these go into the startup message.
 package struct SharedSettings: Equatable, Sendable {
-    /// A startup message has at most 10,000 bytes.
+    /// The options may have 8,000 bytes, because a startup message has at most 10,000. If a shared role's settings need
+    /// more, the logins of its users are refused.
     package static let maxBytes = 8000
 
     /// For the parameter `options`, before the client's own.

@@ -13,12 +13,14 @@ import Replication
 struct Archive {
     /// In the startup message of such a session.
     static let parameter = "kintsugi.archive"
-    /// A client that was suspended must not keep `pg_dump`'s locks. One that waits for its target gives up sooner.
+    /// A send waits 11 minutes for the client. Then the dump fails, and the backup is incomplete. A client that was
+    /// suspended must not keep `pg_dump`'s locks. One that waits for its target gives up sooner.
     private static let sendLimit = Nanoseconds.seconds(660)
     private static let patienceForMoment = Nanoseconds.seconds(60)
     private static let pieceBytes = 32 << 10
-    /// Uncompressed, so that backups share what has not changed. While `pg_dump` waits for one lock it holds others, and would
-    /// not notice that the backup has ended.
+    /// The dump is uncompressed, so that backups share what has not changed. `pg_dump` waits 20 s for a table's lock.
+    /// Then it fails, and the backup is incomplete. While it waits for one lock it holds others, and would not notice
+    /// that the backup has ended.
     private static let dumpOptions = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
     private static let ready = PostgresMessage(kind: "Z", body: [UInt8(ascii: "I")])
 

@@ -39,7 +39,8 @@ final class CommitGate: Sendable {
         var revision = 0
     }
 
-    /// For how long a reply waits while no standby makes progress.
+    /// A reply waits for 10 s while no standby makes progress. Then its session ends with `08007`, because the outcome
+    /// is unknown. A change stream waits in two steps (see `hold`), and so for up to 20 s.
     static let timeout = Nanoseconds.seconds(10)
     static let closed = Failure("this node is no longer the primary")
     static let stalled = Failure("too few standbys answer")

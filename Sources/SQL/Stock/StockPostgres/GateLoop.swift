@@ -5,10 +5,11 @@ import PostgresFailover
 import PostgresRelay
 import Replication
 
-/// The thread of a `CommitGate`. It relays all of the primary's sessions and standbys, and asks the `ReplyQueue`'s questions.
+/// The one thread of a `CommitGate`. It relays all of the primary's sessions and standbys, and asks the `ReplyQueue`'s
+/// questions. The sessions share this thread, however many they are.
 ///
-/// With a thread for each session, a reply cost three switches between threads. Here one turn serves all sockets that are ready,
-/// and a standby's acknowledgement releases replies on the thread that reads it. Nothing in a turn blocks.
+/// With a thread for each session, a reply cost three switches between threads. Here one turn serves all sockets that
+/// are ready, and a standby's acknowledgement releases replies on the thread that reads it. Nothing in a turn blocks.
 final class GateLoop: @unchecked Sendable {
     // @unchecked: it is handed to its thread, and then used by no other.
 

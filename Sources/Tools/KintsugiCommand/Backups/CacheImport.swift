@@ -41,7 +41,8 @@ struct CacheImport {
         return total - largest
     }
 
-    /// Of each file. Throws if one is damaged, or two contradict each other. Several files take 8 bytes of memory for each key.
+    /// Returns the contents of each file. Throws if one is damaged, or two contradict each other. Several files take 8
+    /// bytes of memory for each key, because the keys' hashes are kept to find a key that two files have.
     func contents(_ body: (RedisFile.Value) throws -> Void) throws -> [CacheFile.Contents] {
         guard self.files.count > 1 else { return try self.files.map { try $0.contents(body) } }
         var hashes: [Int] = []

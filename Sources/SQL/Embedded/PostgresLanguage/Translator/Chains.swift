@@ -2,7 +2,8 @@
 /// library, takes time that grows with the square of the levels. 100,000 of them would keep a core busy for minutes, and
 /// nothing could end it. O(bytes).
 enum Chains {
-    /// Operators between two commas, and all of UNION and its like. SQLite takes a thousand.
+    /// A statement may have 1,000 operators between two commas, and 1,000 of UNION and its like in all, because SQLite
+    /// takes no more. A longer chain fails with `54001`.
     private static let maxLength = 1000
 
     /// Of all chains on one path through nested brackets. The parser takes a fraction of a second for so many levels.

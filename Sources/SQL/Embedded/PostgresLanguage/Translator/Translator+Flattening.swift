@@ -22,7 +22,8 @@ struct LiftedQueries {
 /// programs commonly nest is therefore written side by side. Short forms stay as they are, as indexes may hold them.
 extension Translator {
     private static let maxNestedSteps = 8
-    /// SQLite's functions take 127 arguments.
+    /// Up to 60 consecutive operators become one call, because SQLite's functions take 127 arguments. Further operators
+    /// begin another call around that one.
     private static let maxFlatSteps = 60
     private static let maxNestedQueries = 3
 

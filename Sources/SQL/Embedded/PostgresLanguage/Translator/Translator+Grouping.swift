@@ -104,6 +104,7 @@ extension Translator {
         return try self.sorted(parts.joined(separator: isDistinct ? " UNION " : " UNION ALL "), columns, by: order)
     }
 
+    /// A `GROUP BY` may stand for 64 sets, each of which is translated into a query of its own. More fail with `54001`.
     private static var tooManySets: LanguageError {
         LanguageError("54001", "more than 64 grouping sets are not supported")
     }

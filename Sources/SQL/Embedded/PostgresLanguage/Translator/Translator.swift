@@ -284,7 +284,12 @@ final class Translator {
         self.zone = zone
     }
 
-    /// SQLite takes expressions up to this depth.
+    /// A statement may nest 900 levels, because SQLite takes expressions up to this depth. A deeper one fails with
+    /// `54001`.
+    ///
+    /// SQLite before 3.46 stops earlier, with the same code: at about 18 nested calls or subqueries in expressions, or
+    /// about 80 parentheses or consecutive operators on integers or text. Nested `concat` calls, `CASE` in `ELSE`,
+    /// subqueries in `FROM`, and up to `maxFlatSteps` operators on other numbers count as one level there.
     static let maxDepth = 900
     /// Several times what the longest text has of expressions, relations and queries.
     private static let maxSteps = 2_000_000

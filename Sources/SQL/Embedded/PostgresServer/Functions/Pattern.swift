@@ -5,9 +5,9 @@ import SQLText
 /// A regular expression of a client's, as PostgreSQL reads most of them. It gives up where a text takes it too many steps: such
 /// an expression comes with a search field of a web page, and would else keep a core busy for ever.
 final class Pattern {
-    /// A match that takes more steps fails with `54001`.
+    /// A match that takes more than 2,000,000 steps fails with `54001`, so that it cannot keep a core busy for ever.
     private static let maxSteps: UInt32 = 2_000_000
-    /// For the places that one match may have to go back to.
+    /// One match may use 64 MiB for the places that it may have to go back to. If it needs more, it fails with `54001`.
     private static let maxBytes: UInt32 = 64 << 20
 
     private let code: OpaquePointer

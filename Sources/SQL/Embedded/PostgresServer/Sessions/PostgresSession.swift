@@ -132,7 +132,8 @@ final class PostgresSession {
     private static let protocolVersion: Int32 = 3 << 16
     private static let maxMessageBytes = 128 << 20
     private static let maxStartupBytes = 10_000
-    /// All that a client may send before it has logged in, its TLS handshake included.
+    /// A client may send 64 KiB before it has logged in, its TLS handshake included. If it sends more, its connection
+    /// is closed.
     private static let maxLoginBytes = 64 << 10
 
     init(_ server: PostgresServer, _ client: PostgresServer.Client, id: Int32) {
