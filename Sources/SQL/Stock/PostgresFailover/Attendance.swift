@@ -11,7 +11,7 @@ package struct Attendance: Sendable {
         package var hasHeartbeats = true
         /// Its port refuses connections.
         package var isGone = false
-        /// Changes with each start of its process. 0 if it has not been seen.
+        /// The node's run number, which changes with each start of its process. It is 0 if the node has not been seen.
         package var run: UInt64 = 0
 
         package init() {}
@@ -20,7 +20,7 @@ package struct Attendance: Sendable {
     package enum Verdict: Sendable {
         case available
         case absent
-        /// Absent for so long that its connections are given up.
+        /// The node has been absent for so long that its connections are given up.
         case lost
     }
 
@@ -30,7 +30,9 @@ package struct Attendance: Sendable {
         var silentSince: Instant?
     }
 
-    /// Lost packets can stall a connection for several retransmissions, but hardly take all heartbeats.
+    /// How long a suspected node that is still connected counts as available, without and with heartbeats. The second
+    /// is longer because lost packets can stall a connection for several retransmissions, but hardly take all
+    /// heartbeats.
     package static let grace = (silent: Nanoseconds.milliseconds(100), beating: Nanoseconds.milliseconds(400))
     private static let lostAfter = Nanoseconds.seconds(3)
 
@@ -52,10 +54,11 @@ package struct Attendance: Sendable {
         self.nodes[number] = node
     }
 
-    /// This node reaches no majority, so it may itself be the cause of the others' absence.
+    /// Notes that this node reaches no majority, so it may itself be the cause of the others' absence.
     package mutating func noteMinority(now: Instant) { self.minorityAt = now }
 
-    /// Whether that node is gone, or has had so long to answer since this one has reached a majority again.
+    /// Whether the given node's process is gone, or `patience` has passed since this node last lacked a majority. Until
+    /// then, the other node's silence may be this node's own fault.
     package func hasHadTime(_ number: Int, patience: Nanoseconds, now: Instant) -> Bool {
         self.nodes[number]?.sighting.isGone == true || self.minorityAt.map { now - $0 >= patience } ?? true
     }
@@ -64,7 +67,8 @@ package struct Attendance: Sendable {
         self.nodes[number]?.absentSince.map { now - $0 }
     }
 
-    /// - Parameter patience: for a primary that serves, how long the suspicion has to last.
+    /// - Parameter patience: how long a node whose process may be alive must be suspected before it counts as absent.
+    ///   It is given for a primary that serves.
     package func verdict(on number: Int, patience: Nanoseconds = 0, now: Instant) -> Verdict {
         guard let node = self.nodes[number], let absence = self.absence(of: number, now: now) else { return .available }
         let mayBeAlive = node.sighting.run != 0 && !node.sighting.isGone

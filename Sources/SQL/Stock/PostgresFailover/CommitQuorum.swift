@@ -2,9 +2,9 @@
 package struct CommitQuorum: Codable, Equatable, Sendable {
     /// Node numbers in ascending order, including the primary's.
     package var members: [Int]
-    /// How many of them.
+    /// How many of the members must have a commit.
     package var size: Int
-    /// Bytes of WAL that they may lack. 0 except under `primary-backup`.
+    /// The bytes of WAL that those members may lack when a reply leaves. It is 0 except under `primary-backup`.
     package var lag: LSN
 
     package init(members: [Int], size: Int, lag: LSN = 0) {
@@ -13,7 +13,8 @@ package struct CommitQuorum: Codable, Equatable, Sendable {
         self.lag = lag
     }
 
-    /// Any this many members include one that has each commit, and leave too few to acknowledge another.
+    /// How many members must be fenced before a primary is appointed (rule 1). Any set of this size includes a member
+    /// that has each commit, and leaves too few members to acknowledge another.
     package var witnesses: Int { self.members.count - self.size + 1 }
 
     var isValid: Bool { self.size >= 1 && self.size <= self.members.count }

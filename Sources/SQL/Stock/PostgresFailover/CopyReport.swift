@@ -8,35 +8,36 @@ package struct CopyReport: Codable, Equatable, Sendable {
         package var replay: LSN
     }
 
-    /// Where its peers connect.
+    /// The address at which the node's peers connect to it.
     package var host = ""
     package var port = 0
-    /// The major versions of PostgreSQL that it has.
+    /// The major versions of PostgreSQL that are installed on the node.
     package var versions: [Int] = []
-    /// In which its copy streams or leads.
+    /// The term in which the node's copy streams or leads.
     package var term: Int?
     package var isDamaged = false
-    /// It leads, but its standbys have stopped acknowledging. Reports in older logs lack it.
+    /// The copy leads, but its standbys have stopped acknowledging. Reports in older logs lack this field.
     package var isStalled: Bool?
-    /// Of the settings in effect.
+    /// The `Specification.settingsVersion` of the settings that are in effect.
     package var settingsVersion = 0
-    /// Of its tables. 0 if it has no copy.
+    /// The size of the copy's tables, or 0 if the node has no copy.
     package var bytes = 0
     package var problem: String?
 
     // From version 8 on.
 
-    /// The term in which it cannot tell where its WAL ends, so nobody need wait for that.
+    /// The term in which the copy cannot tell where its WAL ends. The other witnesses do not wait for its replay then.
     package var abstainsIn: Int?
-    /// Rises while it replays for a failover.
+    /// A counter that rises while the copy replays for a failover. The other witnesses wait while it rises.
     package var replaySteps: Int?
-    /// It asks to leave the quorum, so that it may delete its copy (rule 11).
+    /// The node asks to leave the quorum, so that it may delete its copy (rule 11).
     package var isWithdrawn: Bool?
-    /// Of a primary: the end of a record that its quorum has flushed.
+    /// Only a primary reports this: the end of a record that its quorum has flushed.
     package var acknowledged: WALPosition?
-    /// Of a primary: its standbys that stream.
+    /// Only a primary reports this: the lag of each standby that streams, by node.
     package var lags: [Int: Lag]?
-    /// The logical slots that it could serve, and of a primary those that it should have and lacks.
+    /// The logical slots that the copy could serve. A primary also lists, in `lostSlots`, those that it should have and
+    /// lacks.
     package var slots: [String]?
     package var lostSlots: [String]?
 

@@ -9,7 +9,8 @@ package struct CrashLoop: Sendable {
 
     package mutating func failedWhileFollowing() { self.failures += 1 }
 
-    /// False if the copy is to be cloned instead. The count then begins anew.
+    /// Returns false if the copy has failed `maxFailures` times from this position, and is to be cloned instead. The
+    /// count then begins anew.
     package mutating func mayFollow(from end: WALPosition) -> Bool {
         if end != self.end { self.failures = 0 }
         self.end = self.failures < Self.maxFailures ? end : nil

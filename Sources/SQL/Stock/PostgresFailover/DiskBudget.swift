@@ -11,9 +11,9 @@ package enum Room: String, Codable, Sendable {
 }
 
 package enum RoomForClone: Sendable {
-    /// It fits beside the present copy.
+    /// The clone fits beside the present copy.
     case beside
-    /// It fits once the present copy is deleted.
+    /// The clone fits once the present copy is deleted.
     case instead
     case none
 }
@@ -35,17 +35,19 @@ package struct DiskBudget: Equatable, Sendable {
 
     package static let unlimited = DiskBudget(.unlimited)
 
-    /// A level is left upwards only with a margin, so that it does not change with every segment.
+    /// The disk's present level. A better level than `previous` is reached only with a margin, so that the level does
+    /// not change with every WAL segment.
     package func room(after previous: Room) -> Room {
         let margin = self.reserve / 8
         if self.free < self.reserve + (previous == .scarce ? margin : 0) { return .scarce }
         return self.free < 2 * self.reserve + (previous == .ample ? 0 : margin) ? .tight : .ample
     }
 
-    /// Half of the reserve is gone too. What needs room in order to free some has to stop.
+    /// Whether less than half of the reserve is free. Even work that needs room in order to free some has to stop then.
     package var isCritical: Bool { self.free < self.reserve / 2 }
 
-    /// How far a connected standby may be behind the quorum, as the primary keeps its WAL. Nil while there is ample room.
+    /// How far a connected standby may be behind the quorum before it is disconnected. The primary keeps all WAL for a
+    /// connected standby, so one that lags could fill the primary's disk. Nil while there is ample room.
     package var toleratedLag: LSN? { self.free < 2 * self.reserve ? LSN(self.reserve) : nil }
 
     /// What must be free for a clone of tables of this size.
@@ -60,7 +62,8 @@ package struct DiskBudget: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - walBytes: what the copy's WAL takes now.
-    ///   - awaitsCopy: a copy is away or behind. It is kept as much WAL as there is room for, unless the operator has set that.
+    ///   - awaitsCopy: a copy is away or behind. The whole `share` of WAL is then kept for it, unless the operator has
+    ///     set `wal_keep_size`.
     package func limits(within settings: [String: String], walBytes: Int = 0, awaitsCopy: Bool = false) -> [String:
         String]
     {
@@ -75,7 +78,7 @@ package struct DiskBudget: Equatable, Sendable {
             megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))
         }
         var limits = megabytes.mapValues { "\($0)MB" }
-        // The first read of new rows writes their whole pages to the WAL.
+        // The first read of new rows writes their whole pages to the WAL, so even reads use up a tight disk.
         if self.free < 2 * self.reserve, settings["wal_compression"] == nil { limits["wal_compression"] = "on" }
         return limits
     }
@@ -85,12 +88,15 @@ package struct DiskBudget: Equatable, Sendable {
         min(self.share(walBytes: walBytes), settings[Specification.slotLimit].flatMap(Self.megabytes) ?? .max)
     }
 
-    /// A quarter of the room above the reserve, in megabytes.
+    /// The most megabytes that any one WAL setting may claim: a quarter of the room above the reserve, so that kept WAL
+    /// leaves most of that room to the tables. The present WAL counts as room, or the share would shrink as it is used.
+    ///
+    /// This also bounds the lag of an absent copy. A copy whose WAL the primary no longer has is cloned.
     private func share(walBytes: Int) -> Int {
         max(Self.leastWALMegabytes, Self.roundedMegabytes(max(0, self.free + walBytes - self.reserve) / 4))
     }
 
-    /// Of a value such as `64MB`, `1.5 GB` or `512`.
+    /// Parses a size such as `64MB`, `1.5 GB` or `512` into megabytes.
     package static func megabytes(_ text: String) -> Int? {
         let text = text.trimmed
         let digits = String(decoding: text.utf8.prefix { $0.isDigit || $0 == UInt8(ascii: ".") }, as: UTF8.self)
@@ -100,7 +106,8 @@ package struct DiskBudget: Equatable, Sendable {
         return Int(exactly: (number * Double(1 << shift) / Double(1 << 20)).rounded())
     }
 
-    /// Down to three significant bits, so that the settings seldom change. At most 1 TB, which every such setting accepts.
+    /// Rounds down to three significant bits, so that the settings seldom change. The result is at most 1 TB, which
+    /// every such setting accepts.
     private static func roundedMegabytes(_ bytes: Int) -> Int {
         let megabytes = min(max(0, bytes) >> 20, 1 << 20)
         let dropped = max(0, megabytes.bitWidth - megabytes.leadingZeroBitCount - 3)

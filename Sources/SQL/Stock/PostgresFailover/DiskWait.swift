@@ -5,14 +5,14 @@ package import Replication
 /// It keeps a clock that stands still during such a wait. The timeouts that end sessions or restart a server go by that clock.
 package struct DiskWait: Sendable {
     package static let sampleInterval = Nanoseconds.milliseconds(250)
-    /// Between two samples. A disk that transfers less does not move.
+    /// A disk that transfers fewer bytes than this between two samples counts as standing still.
     private static let leastBytes = 64 << 10
     /// The kernel counts a request when it is complete, and one can have megabytes. So a busy disk shows nothing in some
     /// samples, and is judged by this many.
     private static let window = 8
-    /// A sound disk that is merely busy transfers this much in an average sample, in a wait of at least so many.
+    /// A disk counts as sound but saturated if a wait has lasted this many samples, with this many bytes on average.
     private static let saturation = (bytes: 1 << 20, samples: 3)
-    /// A sample stops the clock for no longer, in case no other follows.
+    /// One sample stops the clock for at most this long. Otherwise no timeout would fire if the samples ceased.
     private static let longestStop = Nanoseconds.seconds(2)
 
     package private(set) var saturatedAt: Instant?
@@ -28,7 +28,7 @@ package struct DiskWait: Sendable {
     package var hasWaiters: Bool { !self.waiters.isEmpty }
 
     /// - Parameters:
-    ///   - bytes: that the disk has read and written since the last sample.
+    ///   - bytes: what the disk has read and written since the last sample.
     ///   - waiters: the copy's processes that wait for the disk. Only one that is seen twice in a row counts.
     package mutating func note(transferred bytes: Int, waiters: Set<Int32>, now: Instant) {
         self.timeAtSample = self.time(at: now)

@@ -1,10 +1,12 @@
-/// A change of the record. Each names the state that it was made for, so a late or repeated one does nothing.
+/// A change of the `FailoverRecord`. A command names the term, epoch or other state that it was made for, so a late or
+/// repeated one does nothing.
 package enum FailoverCommand: Codable, Equatable, Sendable {
     case report(node: Int, report: CopyReport)
     case create(specification: Specification, holders: [Int], founder: Int)
     case alter(from: Specification, to: Specification)
     case place(epoch: Int, holders: [Int])
-    /// The new quorum has everything that was acknowledged, and a record of this term.
+    /// Records a quorum, and lets the term serve. The primary proposes this only when that quorum has everything that
+    /// was acknowledged, and a record of this term (rules 4 and 7).
     case count(epoch: Int, quorum: CommitQuorum)
     case handOver(term: Int, successor: Int)
     case depose(term: Int)
@@ -17,11 +19,12 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
     case recover(term: Int, node: Int)
     case diagnose(node: Int, condition: Condition)
     case rebuild(node: Int)
-    /// The node has made a clone since it saw that wish.
+    /// The node has made a clone since it saw the operator's `rebuild`.
     case rebuilt(node: Int)
     case upgrade(number: Int, command: UpgradeCommand)
 
-    /// As a node of version 7 reads it.
+    /// The command as a node of version 7 reads it, or nil if that version lacks it. Newer nodes apply this form until
+    /// `knowsSickness` is set, so that all replicas of the record stay equal during a rolling upgrade.
     var forVersion7: FailoverCommand? {
         switch self {
         case .report(let node, let report): .report(node: node, report: report.forVersion7)
@@ -37,7 +40,7 @@ package enum FailoverCommand: Codable, Equatable, Sendable {
 extension FailoverRecord {
     /// Returns whether the command took effect.
     ///
-    /// - Parameter ranksEquals: its entry knows `Feature.rankedWitnesses`.
+    /// - Parameter ranksEquals: the command's log entry has a version that knows `Feature.rankedWitnesses`.
     @discardableResult
     package mutating func apply(_ command: FailoverCommand, ranksEquals: Bool = true) -> Bool {
         guard let command = self.knowsSickness == true ? command : command.forVersion7 else { return false }
@@ -58,6 +61,7 @@ extension FailoverRecord {
             self.holders = holders
             self.epoch += 1
         case .count(let epoch, let quorum):
+            // The epoch rejects a quorum that was planned in an earlier term, or for other holders.
             guard epoch == self.epoch, self.hasPrimary, quorum.isValid else { return false }
             self.quorum = quorum
             self.epoch += 1
@@ -67,6 +71,7 @@ extension FailoverRecord {
             guard term == self.term, self.phase == .serving else { return false }
             self.successor = successor
         case .depose(let term):
+            // Several nodes may depose the same primary. Only the first command opens a term.
             guard term == self.term, self.phase != .fencing else { return false }
             self.open(term + 1)
         case .fenced(let term, let node, let end, let awaited, let testimony):
@@ -110,7 +115,8 @@ extension FailoverRecord {
     }
 
     private mutating func take(_ report: CopyReport, of node: Int) {
-        // A change of the quorum that was planned before could still count the node.
+        // The new epoch voids any change of the quorum that was planned before the withdrawal. Such a change could
+        // still count this node, which is about to delete its copy (rule 11).
         if report.isWithdrawn == true, self.nodes[node]?.isWithdrawn != true { self.epoch += 1 }
         if let mark = report.acknowledged, mark.timeline == self.term {
             self.acknowledged = max(mark, self.acknowledged ?? mark)
@@ -121,6 +127,7 @@ extension FailoverRecord {
         self.nodes[node] = report
     }
 
+    /// Begins the fencing of a new term. Earlier testimony is dropped, because the copies may have received WAL since.
     mutating func open(_ term: Int) {
         self.term = term
         self.phase = .fencing

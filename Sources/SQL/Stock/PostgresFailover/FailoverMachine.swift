@@ -1,8 +1,8 @@
 import AdminAPI
 package import Replication
 
-/// Keeps a `FailoverRecord` in the space's group. A command is answered with one byte, 1 if it took effect. Any read is answered
-/// with the term.
+/// Keeps a `FailoverRecord` in the space's group. A command is answered with one byte, which is 1 if it took effect.
+/// Any read is answered with the term, which is how a primary confirms its term (rule 6).
 package final class FailoverMachine: StateMachine {
     package struct Malformed: Error {}
 
@@ -18,6 +18,7 @@ package final class FailoverMachine: StateMachine {
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
         var command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
+        // The entry's version decides what a command does, so that old and new programs compute the same record.
         if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
         if case .upgrade = command, call.version < Feature.postgresUpgrades.version { command = nil }
         if case .report(let node, let report) = command, call.version < Feature.ledgerFacts.version {
@@ -35,7 +36,7 @@ package final class FailoverMachine: StateMachine {
         return .done
     }
 
-    /// A failover goes on when memory or disks are full.
+    /// No command counts as growth, so that a failover goes on when memory or disks are full.
     package func growth(by command: UnsafeRawBufferPointer) -> Int { 0 }
     package func freesDisk(_ command: UnsafeRawBufferPointer) -> Bool { true }
 

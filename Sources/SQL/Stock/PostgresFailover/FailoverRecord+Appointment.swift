@@ -1,5 +1,6 @@
 /// Who becomes the primary, and when.
 extension FailoverRecord {
+    /// Records a witness's report, and appoints a primary if no further report is needed.
     mutating func hear(
         _ node: Int, endingAt end: WALPosition, _ testimony: Testimony, awaited: [Int], ranksEquals: Bool
     ) {
@@ -8,8 +9,11 @@ extension FailoverRecord {
             let others = (self.continuous ?? []).filter { $0 != node }
             self.continuous = (others + (testimony.isContinuous ? [node] : [])).sorted()
         }
-        // After all disks were restored from copies, the data may be ahead of the record.
+        // After all disks were restored from copies, the data may be ahead of the record. The term then skips past the
+        // copy's timeline, because no timeline may be used twice (rule 3).
         if end.timeline >= self.term { self.open(end.timeline + 1) }
+        // A restarted copy may have lost the tail of its WAL without knowing it. So unless enough witnesses have run
+        // throughout, the choice also waits for the copies that are still replaying (rule 9).
         let missed = awaited + (self.isVouchedFor ? [] : testimony.recovering)
         guard missed.allSatisfy({ self.fenced[$0] != nil }), self.hasEnoughWitnesses, self.awaitedForCommits.isEmpty,
             let best = self.bestWitness(ranksEquals: ranksEquals)
@@ -24,8 +28,11 @@ extension FailoverRecord {
         self.successor = nil
     }
 
-    /// If so, a standby that has acknowledged no more need not replay before it testifies: the witness that is preferred has every
-    /// commit that the standby vouches for. Should the standby be appointed all the same, it gives up the term.
+    /// Whether a witness that has already reported is preferred to `node`, and has the WAL up to `position`.
+    ///
+    /// If so, a standby that has acknowledged nothing beyond `position` need not finish its replay before it testifies:
+    /// the preferred witness has every commit that the standby vouches for. If the standby is appointed all the same,
+    /// it gives up the term.
     func prefersAnother(to node: Int, endingAt position: WALPosition) -> Bool {
         guard self.phase == .fencing, self.successor != node else { return false }
         if let successor, let end = self.fenced[successor], end >= position { return true }
@@ -38,7 +45,8 @@ extension FailoverRecord {
         return end >= position
     }
 
-    /// No witness has all that is known to be acknowledged, and these members may (rule 10).
+    /// The members for which the appointment must wait, because no witness so far has all WAL that is known to be
+    /// acknowledged, and they may have it (rule 10). Choosing without them would lose those commits.
     package var awaitedForCommits: [Int] {
         guard self.phase == .fencing, let acknowledged, self.fenced.values.allSatisfy({ $0 < acknowledged }) else {
             return []
@@ -49,7 +57,7 @@ extension FailoverRecord {
         }
     }
 
-    /// Whether a running node has reported more WAL than that witness, or is still replaying to find out.
+    /// Whether `node` has reported more WAL than `witness`, or may yet do so when it has replayed.
     package func mayHaveMore(_ node: Int, than witness: Int) -> Bool {
         guard self.phase == .fencing, self.keeps(node), let own = self.fenced[witness] else { return false }
         if let end = self.fenced[node] { return end > own }
@@ -57,24 +65,29 @@ extension FailoverRecord {
             && !self.condition(of: node).isHung
     }
 
-    /// One of the witnesses that have run throughout has each commit, whatever the others' disks did (rule 9).
+    /// Whether enough members have run throughout that one of them has each commit, whatever the disks of the restarted
+    /// members have lost (rule 9).
     var isVouchedFor: Bool {
         self.quorum.members.count { self.continuous?.contains($0) == true } >= self.quorum.witnesses
     }
 
-    /// Enough members are fenced (rule 1), or the last primary is (rule 8).
+    /// Whether enough members are fenced that the rest cannot acknowledge a commit (rule 1). The last primary suffices
+    /// by itself (rule 8): it has stopped, and all WAL of its term came from it.
     private var hasEnoughWitnesses: Bool {
         self.quorum.members.count { self.fenced[$0] != nil } >= self.quorum.witnesses
             || self.candidates.contains(self.primary)
     }
 
-    /// A copy outside the quorum may have what a damaged member has lost.
+    /// The fenced copies that may be appointed. They include copies outside the quorum, because such a copy may have
+    /// what a damaged member has lost.
     private var candidates: [Int] {
         let outsiders = self.knowsSickness == true ? self.holders.filter { !self.quorum.members.contains($0) } : []
         return (self.quorum.members + outsiders).filter { self.fenced[$0] != nil }
     }
 
-    /// The greatest position (rule 2). A sick copy is passed over if the others are known to have every commit.
+    /// The witness with the greatest position (rule 2). A sick copy that has restarted is passed over if the others are
+    /// known to have every commit. Among equals, the planned successor wins, then a holder that is neither damaged nor
+    /// sick, and then a holder that is not damaged.
     private func bestWitness(ranksEquals: Bool) -> Int? {
         let mayPassOver = self.isVouchedFor && self.quorum.lag == 0
         let candidates = self.candidates.filter {
@@ -88,8 +101,9 @@ extension FailoverRecord {
             ?? best.first
     }
 
-    /// Members of the quorum first, then by their slots, and then by their replay as the last primary saw it. That one drops
-    /// its own slots when it has restarted.
+    /// Orders witnesses with equal WAL, the best first: members of the quorum, then those with more logical slots, then
+    /// those with less to replay as the last primary saw it. The last primary's slots do not count, because it drops
+    /// them when it has restarted.
     private func rank(ofWitness node: Int) -> (Int, Int, LSN, Int) {
         let slots = node == self.primary ? 0 : self.nodes[node]?.slots?.count ?? 0
         let lag = self.nodes[self.primary]?.lags?[node]?.replay ?? .max

@@ -1,8 +1,8 @@
 /// WAL that a copy has, and the primary lacks.
 package struct Surplus: Codable, Equatable, Sendable {
-    /// It keeps that WAL.
+    /// The node that keeps this WAL.
     package var node: Int
-    /// Of clients.
+    /// How many commits of clients the WAL contains.
     package var commits: Int
 
     package init(node: Int, commits: Int) {
@@ -22,7 +22,8 @@ package struct WALRange: Equatable, Sendable {
 
 /// What failovers have given up.
 extension FailoverRecord {
-    /// What a copy has beyond the primary's history. It is kept before the copy is rewound, replaced or deleted.
+    /// The WAL that a copy has beyond the primary's history. The node saves it before the copy is rewound, replaced or
+    /// deleted, because it may hold commits that clients have heard of.
     ///
     /// - Parameter history: where each of the copy's timelines ends, oldest first.
     package func surplus(of history: [WALPosition]) -> [WALRange] {
@@ -51,8 +52,9 @@ extension FailoverRecord {
         self.losses.last { $0.ended == Service(primary: node, term: term) }?.minBytes ?? 0
     }
 
-    /// A primary sends and acknowledges only what it has flushed, so it has less than that only if its WAL is damaged. Its pages
-    /// may then have changes that no WAL explains.
+    /// Whether a former primary has less WAL of its own term than it is known to have had. A primary sends and
+    /// acknowledges only what it has flushed, so its WAL must be damaged. Its pages may then have changes that no WAL
+    /// explains, so the copy has to be cloned.
     func hasLostOwnWAL(_ node: Int, endingAt end: WALPosition) -> Bool {
         (self.endings ?? []).contains { ending in
             guard ending.service.primary == node, end.timeline == ending.service.term else { return false }
@@ -60,6 +62,8 @@ extension FailoverRecord {
         }
     }
 
+    /// Records how the last term that served has ended. If the successor lacks WAL that a quorum is known to have had,
+    /// that is booked as a loss at once (rule 10).
     mutating func noteEnding(successor: Int) {
         guard let service = self.lastService else { return }
         let isDoubtful = !self.isVouchedFor || self.ending(of: service.term)?.isDoubtful == true
@@ -72,9 +76,12 @@ extension FailoverRecord {
         self.acknowledged = nil
     }
 
+    /// Books a possible loss after a promotion under `primary-backup`, where replies run ahead of the quorum. Its size
+    /// is usually unknown until the old primary returns.
     mutating func expectLoss() {
         guard self.quorum.lag > 0, let ended = self.lastService else { return }
-        // The terms since then have not served. A loss that was already measured is rewound, and stays lost.
+        // If this service already has a loss, no term has served since, and the new entry replaces that one. WAL that
+        // was already measured has been rewound, so it stays lost.
         let earlier = self.losses.lastIndex { $0.ended == ended }.map { self.losses.remove(at: $0) }
         var loss = Loss(ended: ended, nextTerm: self.term, maxBytes: self.quorum.lag)
         if let exposed, exposed.timeline == ended.term, let fork = self.fork(of: ended.term), exposed.lsn > fork {
@@ -91,7 +98,8 @@ extension FailoverRecord {
         self.add(loss)
     }
 
-    /// Returns whether the record has learned anything. Of several copies, the one with the most counts.
+    /// Records a copy's measure of the WAL that was lost with a term, and returns whether the record has changed. If
+    /// several copies report, the one with the most WAL counts.
     mutating func measureLoss(in term: Int, bytes: LSN, _ surplus: Surplus?) -> Bool {
         if let at = self.losses.lastIndex(where: { $0.ended.term == term }) {
             let known = self.losses[at].bytes

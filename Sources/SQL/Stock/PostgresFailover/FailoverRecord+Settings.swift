@@ -2,7 +2,7 @@ package import AdminAPI
 import Replication
 
 extension FailoverRecord {
-    /// With which a restore would create the space. Empty while they are not known.
+    /// The settings with which a restore would create the space. They are empty until the space is set up.
     package var settings: SpaceSettings {
         guard let wanted = self.specification else { return SpaceSettings() }
         var settings = SpaceSettings(

@@ -14,7 +14,8 @@ extension FailoverRecord {
     package var nextUpgrade: Int { (self.upgrade?.number ?? 0) + 1 }
     package var isStoppedForUpgrade: Bool { self.upgrade?.stopsService == true }
 
-    /// An old copy is no witness, so a new version that served without all copies might not survive its first fault.
+    /// Whether the upgraded primary must still wait for clones before it serves. A copy of the old version is no
+    /// witness, so a new version that served without all copies might not survive its first fault.
     var awaitsUpgradedCopies: Bool { self.upgrade?.stage == .cloning && !self.holders.allSatisfy(self.isInService) }
 
     package func objection(toUpgradingTo version: Int, available: [Int]) -> String? {
@@ -71,7 +72,7 @@ extension FailoverRecord {
         }
     }
 
-    /// After the command has taken effect.
+    /// Finishes or abandons the upgrade under way, if a command that has just taken effect calls for that.
     mutating func reviewUpgrade(after command: FailoverCommand) {
         guard let upgrade = self.upgradeUnderWay else { return }
         switch command {
@@ -88,7 +89,8 @@ extension FailoverRecord {
         }
     }
 
-    /// The new version has answered no client, so an ordinary failover among the old copies loses nothing.
+    /// Goes back to the old version. The new version has answered no client, so an ordinary failover among the old
+    /// copies loses nothing.
     private mutating func abandonUpgrade(because cause: String) {
         guard let upgrade else { return }
         if upgrade.stopsService, self.phase != .fencing { self.open(self.term + 1) }

@@ -49,11 +49,11 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         package var ended: Service
         package var nextTerm: Int
         package var maxBytes: LSN
-        /// Nil until the old primary has returned.
+        /// The size of the loss. Nil until it is measured, usually when the old primary returns.
         package var bytes: LSN?
-        /// From version 8 on: what a copy has found of it.
+        /// From version 8 on: what a copy has found of the lost WAL.
         package var surplus: Surplus?
-        /// No copy has it any more.
+        /// True if no copy has the lost WAL any more.
         package var isUntraceable: Bool?
         /// From version 9 on: replies are known to have covered this much. A copy that shows less cannot count the loss.
         package var minBytes: LSN?
@@ -70,7 +70,8 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         package var isDoubtful: Bool
     }
 
-    /// A copy that is more timelines behind is cloned.
+    /// How many earlier timelines the record remembers. Each failover adds one, so the record would otherwise grow
+    /// without end. A copy that is more timelines behind is cloned, because its fork is no longer known.
     package static let maxAncestors = 64
     /// WAL beyond a fork is counted for this many failovers. The oldest are forgotten.
     package static let maxLosses = 1000
@@ -85,19 +86,23 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// The nodes that are to have a copy.
     package var holders: [Int] = []
     package var quorum = CommitQuorum(members: [], size: 1)
-    /// Counts changes of `term`, `holders` and `quorum`.
+    /// Counts changes of `term`, `holders` and `quorum`, and withdrawals. The commands `place` and `count` name the
+    /// epoch that they were planned in, and do nothing in any other.
     package var epoch = 0
 
-    /// Also the number of its timeline, which is therefore given out once (rule 3). `initdb` takes timeline 1.
+    /// The term is also the number of its timeline, which is therefore given out only once (rule 3). Terms begin at 2,
+    /// because `initdb` takes timeline 1.
     package var term = 2
     package var phase = Phase.fencing
-    /// While fencing: the last one that was appointed.
+    /// The node that was appointed last. While fencing, that is the primary of an earlier term.
     package var primary = 0
+    /// Where the WAL of each witness of this term ends, by node.
     package var fenced: [Int: WALPosition] = [:]
     /// Where each earlier timeline of the primary's history ends, oldest first.
     package var ancestors: [WALPosition] = []
     /// The primary is to stop cleanly, in favor of this node.
     package var successor: Int?
+    /// The last term that served clients, with its primary. Nil if the space has never served.
     package var lastService: Service?
     package var losses: [Loss] = []
 
@@ -109,7 +114,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     package var continuous: [Int]?
     /// A quorum has had the WAL up to here (rule 10).
     package var acknowledged: WALPosition?
-    /// The latest `maxAncestors`.
+    /// How the latest terms that served have ended, at most `maxAncestors` of them.
     package var endings: [Ending]?
     package var conditions: [Int: Condition]?
     /// The node whose copy the operator wants cloned again.
@@ -127,7 +132,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
 
     package var hasPrimary: Bool { self.phase == .gathering || self.phase == .serving }
 
-    /// The one in effect, which follows the specification with the next change of the quorum.
+    /// The strategy in effect. It follows the specification only with the next change of the quorum.
     package var strategy: Strategy {
         if let specification, specification.quorum(of: self.quorum.members) == self.quorum {
             return specification.strategy
@@ -135,13 +140,15 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return self.quorum.lag > 0 ? .primaryBackup : self.quorum.witnesses == 1 ? .inSync : .consensus
     }
 
-    /// A primary that was appointed from outside the quorum is a member only once it serves.
+    /// Whether the node must keep its copy. The primary is named separately, because one that was appointed from
+    /// outside the quorum is a member only once it serves.
     package func keeps(_ node: Int) -> Bool {
         self.holders.contains(node) || self.quorum.members.contains(node)
             || node == self.primary && self.phase != .fencing
     }
 
-    /// Whether a copy that ends there has nothing that the primary lacks.
+    /// Whether a copy whose WAL ends at `end` has nothing that the primary lacks, and so can follow it without a
+    /// rewind.
     package func continues(_ end: WALPosition) -> Bool {
         end.timeline == self.term || self.fork(of: end.timeline).map { end.lsn <= $0 } ?? false
     }
@@ -154,7 +161,8 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return report.term == self.term && !report.isDamaged && !self.condition(of: node).isHung
     }
 
-    /// Whether a copy is away, being cloned or catching up. Any other may become the primary that it fetches its WAL from.
+    /// Whether a copy is away, being cloned or catching up. Every other copy then keeps WAL for it, because any of them
+    /// may become the primary from which it fetches that WAL.
     package func awaitsCopy(available: [Int]) -> Bool {
         self.holders.contains { !self.isInService($0) || !available.contains($0) }
     }
@@ -162,7 +170,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     package func condition(of node: Int) -> Condition { self.conditions?[node] ?? Condition() }
 
     /// The standbys that could take over, the best first: by their room, then their slots, and then their replay. Among
-    /// equals it is the one that has restarted last, because a rolling restart has passed that.
+    /// equals, the one that restarted last comes first, because a rolling restart will not stop it again.
     package func successors(in surroundings: Surroundings) -> [Int] {
         let standbys = self.holders.filter {
             $0 != self.primary && self.isInService($0) && surroundings.available.contains($0)
@@ -192,7 +200,8 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return lag >= Self.toleratedReplayLag ? lag : nil
     }
 
-    /// Why that copy cannot be cloned again now. The others must be able to commit meanwhile.
+    /// The reason why the node's copy cannot be cloned again now, or nil if it can. The other copies must be able to
+    /// commit meanwhile.
     package func objection(toRebuilding node: Int, available: [Int]) -> String? {
         guard self.upgradeUnderWay == nil else { return "an upgrade is under way" }
         guard self.holders.contains(node) else { return "node \(node) keeps no copy" }
@@ -209,12 +218,14 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         return nil
     }
 
-    /// The last term that may lack WAL that a whole quorum had, which change streams rely on.
+    /// The last term that may lack WAL that a whole quorum had. Change streams rely on such WAL, so the primary drops
+    /// its logical slots when this value changes.
     package var lastBreak: Int? {
         (self.losses.filter { $0.isUntraceable == true }.map(\.nextTerm) + [self.recoveredIn].compactMap { $0 }).max()
     }
 
-    /// New copies go to other zones. One that exists moves only to a less crowded zone, and not while any is away.
+    /// The nodes that should hold the copies. New copies go to other zones. An existing copy moves only to a less
+    /// crowded zone, and not while any holder is away.
     package func placement(of specification: Specification, in surroundings: Surroundings) -> [Int] {
         let candidates = surroundings.eligible.filter {
             self.holders.contains($0) || self.nodes[$0]?.versions.contains(specification.version) == true
@@ -240,7 +251,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     }
 }
 
-/// The least gets the next copy.
+/// A node's claim to a copy. The node with the lowest rank gets the next one.
 private struct PlacementRank: Comparable {
     enum Claim: Comparable {
         case primary, ordinary, lastResort

@@ -8,12 +8,13 @@ package import PostgresMessages
 package struct GrowthGuard: Sendable {
     private static let marker = Array("kintsugi_disk_full".utf8)
     private static let cancellation = Array("Mcanceling statement due to user request\0".utf8)
-    /// Further ones are refused only by cancelling them.
+    /// How many prepared statements that add data are remembered. Further ones are refused only by cancelling them.
     private static let maxStatements = 10_000
 
-    /// An unknown column. A syntax error would also stop the earlier statements of its query, such as `BEGIN`.
+    /// A statement that fails on an unknown column. A syntax error would not do, because it would also stop the earlier
+    /// statements of its query, such as `BEGIN`.
     private static let failingStatement = Array("\n;SELECT ".utf8) + marker + [0]
-    /// Named, so that the unnamed statement stays.
+    /// A `Parse` message that fails. It has a name, so that it does not replace the session's unnamed statement.
     private static let failingParse = MessageEditor.message("P", marker + [0] + marker + [0, 0, 0])
     private static let refusal = MessageEditor.message(
         "E",

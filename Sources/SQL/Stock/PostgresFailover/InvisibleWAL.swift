@@ -11,10 +11,11 @@ package struct InvisibleWAL: Sendable {
     /// The end of the last record that was taken. Reading goes on from here.
     package private(set) var next: LSN
     private var start: LSN
-    /// It may lie within a record. PostgreSQL shows a commit only when all of its record is flushed.
+    /// The stretch's end. It may safely lie within a record, because PostgreSQL shows a commit only when all of its
+    /// record is flushed.
     private var end: LSN
 
-    /// An empty one, at the end of a record.
+    /// Makes an empty stretch. `position` must be the end of a record.
     package init(at position: LSN) {
         self.next = position
         self.start = position
@@ -26,7 +27,8 @@ package struct InvisibleWAL: Sendable {
     /// What the quorum must have for a reply that was complete when the primary had flushed up to `lsn`.
     package func needed(for lsn: LSN) -> LSN { self.reaches(lsn) ? min(lsn, self.start) : lsn }
 
-    /// Becomes the stretch around the oldest reply's position, and covers as many later ones as it can.
+    /// Reads on until this is the stretch around the oldest reply's position, and covers as many later replies as it
+    /// can.
     package mutating func advance(to awaited: ClosedRange<LSN>, reading read: () -> Reading) {
         while true {
             switch read() {
@@ -42,7 +44,8 @@ package struct InvisibleWAL: Sendable {
         }
     }
 
-    /// Whether a record can have an effect for clients without a later commit. So can all of an unknown kind.
+    /// Whether a record can have an effect for clients without a later commit. A record of an unknown kind counts as
+    /// visible, since that can only make a reply wait longer.
     package static func isVisible(manager: UInt8, info: UInt8) -> Bool {
         switch manager {
         // The log's own: two records of a checkpoint, the next OID, and two kinds of page images.

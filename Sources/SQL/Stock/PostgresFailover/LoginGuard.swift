@@ -30,7 +30,7 @@ package struct LoginGuard: Sendable {
         }
     }
 
-    /// Where the first one starts.
+    /// The offset of the first statement that has to be refused, if there is one.
     private static func refusedStatement(in sql: ArraySlice<UInt8>, _ isUser: (String) -> Bool) -> Int? {
         var lexer = KeywordLexer(rest: sql)
         while !lexer.rest.isEmpty {

@@ -3,6 +3,7 @@ import ByteText
 
 /// One `--set name=value`. Only settings that are known to leave recovery alone are accepted.
 package struct PostgresSetting: Sendable {
+    /// A longer value is refused. With `Specification.maxSettings`, this bounds the settings in the replicated record.
     package static let maxValueBytes = 1024
 
     package let name: String
@@ -24,7 +25,7 @@ package struct PostgresSetting: Sendable {
         guard name != "shared_preload_libraries" || value.fields(",").map(\.trimmed).allSatisfy(Self.isName) else {
             throw .refused("shared_preload_libraries takes the names of installed libraries, without paths")
         }
-        // A reload accepts less, but a start does not.
+        // PostgreSQL accepts a smaller WAL size at a reload, but would then fail at its next start.
         let isWALSize = ["max_wal_size", "min_wal_size"].contains(name) && !value.isEmpty
         guard !isWALSize || DiskBudget.megabytes(value) ?? 0 >= DiskBudget.leastWALMegabytes else {
             throw .refused("\(name) takes a size of at least \(DiskBudget.leastWALMegabytes)MB")
@@ -34,7 +35,8 @@ package struct PostgresSetting: Sendable {
         self.value = value.isEmpty ? nil : value
     }
 
-    /// A standby cannot replay the WAL of a primary that had a greater value, and every copy starts as a standby.
+    /// Whether the setting must never be lowered. A standby cannot replay the WAL of a primary that had a greater
+    /// value, and every copy starts as a standby.
     package var mayOnlyRise: Bool {
         ["max_connections", "max_worker_processes", "max_prepared_transactions", "max_locks_per_transaction"]
             .contains(self.name)
@@ -45,7 +47,7 @@ package struct PostgresSetting: Sendable {
             && name.utf8.allSatisfy { $0.isLetter || $0.isDigit || "._-".utf8.contains($0) }
     }
 
-    /// Names, or their beginnings.
+    /// The settings that may be set, as whole names or as prefixes.
     private static let allowed = """
         autovacuum bgwriter_ bytea_output checkpoint_ client_connection_check_interval client_min_messages commit_ \
         compute_query_id constraint_exclusion cpu_ cursor_tuple_fraction datestyle deadlock_timeout \

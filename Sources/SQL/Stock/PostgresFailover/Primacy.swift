@@ -10,28 +10,32 @@ package import Replication
 package struct Primacy: Sendable {
     private struct Change {
         let quorum: CommitQuorum
+        /// What had been released when the change began. The new quorum must flush this much before it is proposed.
         let mark: LSN
-        /// From then on it may take effect at any time, until the epoch changes.
+        /// Once proposed, the change may take effect at any time until the epoch changes. So it cannot be withdrawn or
+        /// replaced before then, and replies must go on waiting for its quorum.
         var isProposed = false
     }
 
-    /// Under `in-sync` and `primary-backup`, a standby that is one to two of these behind leaves the quorum.
+    /// How often `demand` is sampled. Under `in-sync` and `primary-backup`, a standby that is one to two intervals
+    /// behind leaves the quorum.
     private static let sampleInterval = Nanoseconds.seconds(1)
 
     package let term: Int
     private let me: Int
-    /// Anything beyond it belongs to this term.
+    /// Where this term's timeline begins. All WAL beyond it belongs to this term.
     private let fork: LSN
     private var quorum: CommitQuorum
     private var epoch: Int
     private var isServing = false
     private var change: Change?
-    /// Of the standbys that stream this term's timeline.
+    /// How far each standby that streams this term's timeline has flushed, and has replayed.
     private var flushed: [Int: LSN] = [:]
     private var replayed: [Int: LSN] = [:]
     /// The end of a record that the quorum has flushed. `released` may lie within a record.
     package private(set) var acknowledged: WALPosition?
-    /// Beyond the fork from the start, so that the term serves only when a quorum has a record of it (rule 4).
+    /// The greatest position that a reply has been released for. It starts just beyond the fork, so that the term
+    /// serves only when a quorum has a record of it (rule 4).
     private var released: LSN
     /// The end of a record that clients may have heard of before the quorum had it.
     package private(set) var exposed: WALPosition?
@@ -48,7 +52,8 @@ package struct Primacy: Sendable {
         self.released = fork + 1
     }
 
-    /// A standby counts once it has replayed a record of this term, because only then does it report this term when fenced.
+    /// Notes a standby's progress. A standby counts only once it has replayed a record of this term. Before that it
+    /// would report an older timeline when fenced, and could lose the choice to a copy without its commits.
     package mutating func standby(_ node: Int, flushed: LSN, replayed: LSN) {
         guard replayed > self.fork else { return }
         self.flushed[node] = flushed
@@ -61,7 +66,7 @@ package struct Primacy: Sendable {
         self.replayed[node] = nil
     }
 
-    /// Of the standbys that count, when the primary has flushed up to `end`.
+    /// The lags of the standbys that count, when the primary has flushed up to `end`.
     package func lags(behind end: LSN) -> [Int: CopyReport.Lag] {
         self.flushed.reduce(into: [:]) { lags, standby in
             let replayed = self.replayed[standby.key] ?? 0
@@ -69,7 +74,7 @@ package struct Primacy: Sendable {
         }
     }
 
-    /// The standbys that are this far behind all those that a commit needs.
+    /// The standbys that are more than `lag` bytes behind the slowest standby that a commit needs.
     package func stragglers(beyond lag: LSN) -> [Int] {
         let members = self.quorum.members.compactMap { self.flushed[$0] }.sorted(by: >)
         guard members.count >= self.quorum.size - 1 else { return [] }
@@ -79,7 +84,7 @@ package struct Primacy: Sendable {
 
     package func quorumHas(_ lsn: LSN) -> Bool { self.quorum.isMet { self.has($0, lsn) } }
 
-    /// The stretch to read on from: that one, unless the quorum is known to have a later record.
+    /// The stretch from which to read on: `stretch` itself, unless the quorum is known to have a later record.
     package func resuming(_ stretch: InvisibleWAL) -> InvisibleWAL {
         let known = self.replayed.values.filter(self.quorumHas).max() ?? self.acknowledged?.lsn ?? self.fork
         return known > stretch.next ? InvisibleWAL(at: known) : stretch
@@ -91,7 +96,8 @@ package struct Primacy: Sendable {
     /// Whether a reply may leave that depends on no WAL beyond `lsn`.
     package mutating func release(_ lsn: LSN) -> Bool {
         guard self.admit(lsn) else { return false }
-        // A flush position lies within a record only at the end of a page.
+        // `exposed` must be the end of a record. A flush position can lie within a record only at the end of a page, so
+        // such positions are skipped.
         if lsn > self.exposed?.lsn ?? self.fork, lsn % WALReader.pageBytes != 0, self.quorum.lag > 0,
             !self.quorumHas(lsn)
         {
@@ -103,6 +109,7 @@ package struct Primacy: Sendable {
     private mutating func admit(_ lsn: LSN) -> Bool {
         self.demand.now = max(self.demand.now, lsn)
         guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
+        // A failover may find either quorum in the record, so both must have the commit (rule 7).
         if let change, !self.acknowledges(change.quorum, lsn) { return false }
         if lsn > self.released {
             self.released = lsn
@@ -146,14 +153,14 @@ package struct Primacy: Sendable {
         return .count(epoch: self.epoch, quorum: wanted)
     }
 
-    /// Nil if too few copies are present for any.
+    /// The quorum that the space should have now, or nil if too few copies are present for any.
     package func wantedQuorum(_ record: FailoverRecord, in surroundings: Surroundings) -> CommitQuorum? {
         guard let specification = record.specification else { return nil }
         func keepsUp(_ node: Int) -> Bool {
             let mark = self.quorum.members.contains(node) ? self.demand.old : self.demand.recent
             return node == self.me || surroundings.available.contains(node) && self.has(node, mark)
         }
-        // A copy that is to go counts until those that replace it do.
+        // A copy that is to be removed stays in the quorum until the copies that replace it have joined.
         let isFilling = record.holders.contains {
             !self.quorum.members.contains($0) && surroundings.available.contains($0)
         }
@@ -173,7 +180,8 @@ package struct Primacy: Sendable {
         return quorum(of: members.filter { !isWithdrawn($0) }, metBy: isSound) ?? quorum(of: members, metBy: keepsUp)
     }
 
-    /// Every later quorum will have what was released.
+    /// Advances `acknowledged` to `end` if the quorum has it. The position must also have been released, because a
+    /// change of the quorum carries over only what was released (rule 7).
     private mutating func noteAcknowledged(_ end: LSN) {
         guard self.isServing, end <= self.released, end > self.acknowledged?.lsn ?? 0,
             self.quorumHas(end), self.change?.quorum.isMet(by: { self.has($0, end) }) ?? true

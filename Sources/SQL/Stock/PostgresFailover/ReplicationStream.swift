@@ -16,7 +16,7 @@ package struct ReplicationStream: Sendable {
     /// How often the standby has asked for WAL, and has reported its status.
     package private(set) var requests = 0
     package private(set) var statuses = 0
-    /// How many of those were a `diskNotice`.
+    /// How many of the status reports were a `diskNotice`.
     package private(set) var diskNotices = 0
     private var isStreaming = false
     private let ownTimeline: [UInt8]
@@ -29,7 +29,8 @@ package struct ReplicationStream: Sendable {
 
     package init(term: Int) { self.ownTimeline = Array(" TIMELINE \(term)\0".utf8) }
 
-    /// The standby has all that the primary had when it connected, and so whatever an earlier run of it has acknowledged.
+    /// Whether the standby has all WAL that the primary had when it connected. That includes whatever an earlier run of
+    /// the standby has acknowledged.
     package var hasCaughtUp: Bool {
         guard self.isOnTimeline, let status, let firstEnd else { return false }
         return status.flushed >= firstEnd
@@ -50,7 +51,7 @@ package struct ReplicationStream: Sendable {
         return MessageEditor.message("d", [UInt8(ascii: "r")] + bytes + [asksForReply])
     }
 
-    /// Takes what follows the startup packet.
+    /// Takes the bytes that the standby sends after its startup packet.
     package mutating func standbySent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
         var scanner = self.fromStandby
         try scanner.scan(bytes) { kind, body in
@@ -61,7 +62,7 @@ package struct ReplicationStream: Sendable {
                 self.status = nil
                 if body.starts(with: "START_REPLICATION".utf8) { self.requests += 1 }
             }
-            // "r", then how far it has written, flushed and replayed.
+            // A status message is "r", followed by how far the standby has written, flushed and replayed.
             guard kind == "d", body.first == UInt8(ascii: "r"), body.count >= 25 else { return }
             self.status = Status(
                 flushed: body.dropFirst(9).prefix(8).bigEndian, replayed: body.dropFirst(17).prefix(8).bigEndian)
@@ -77,7 +78,7 @@ package struct ReplicationStream: Sendable {
             if kind == "D", self.isIdentifying, self.firstEnd == nil {
                 self.firstEnd = body.columns.dropFirst(2).first.flatMap { LSN(postgres: $0) }
             }
-            // "w", then where these bytes begin and where the primary's WAL ends.
+            // A WAL message is "w", followed by where its bytes begin and where the primary's WAL ends.
             guard kind == "d", body.first == UInt8(ascii: "w"), body.count >= 17 else { return }
             self.latestEnd = body.dropFirst(9).prefix(8).bigEndian
         }

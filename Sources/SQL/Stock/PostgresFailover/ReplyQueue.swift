@@ -4,11 +4,12 @@
 /// term still hold? One question of each kind is under way at a time, for all replies that came before it. Neither kind waits
 /// for the other, nor for the standbys.
 package struct ReplyQueue: Sendable {
-    /// Replies between which no question was asked share one. Tickets are released in ascending order.
+    /// A reply's place in the queue. Replies between which no question was asked share a ticket. Tickets are released
+    /// in ascending order.
     package typealias Ticket = Int
 
     private struct Question {
-        /// The last ticket that was asked for.
+        /// The last ticket that the latest question covers.
         var covers: Ticket = 0
         var isUnderWay = false
 
@@ -27,7 +28,8 @@ package struct ReplyQueue: Sendable {
         var lsn: LSN
     }
 
-    /// Beyond it the last batch grows, and so waits for more than it needs.
+    /// With this many batches, further replies join the last one. That is safe: its replies only wait for more WAL than
+    /// they need.
     private static let maxBatches = 256
 
     package private(set) var released: Ticket = 0
@@ -41,16 +43,18 @@ package struct ReplyQueue: Sendable {
 
     package init() {}
 
-    /// For a reply that is complete now.
+    /// Returns the ticket for a reply that is complete now. No question that was already asked covers that ticket,
+    /// because its answer could be older than the reply.
     package mutating func hold() -> Ticket {
         self.last = max(self.position.covers, self.term.covers) + 1
         return self.last
     }
 
-    /// Whether to ask the primary now. It is then owed `primaryFlushed`.
+    /// Whether to ask the primary for its flush position now. If so, the caller must answer with `primaryFlushed`.
     package mutating func asksForPosition() -> Bool { self.position.ask(for: self.last) }
 
-    /// Whether to begin a read through the group now. It is then owed `termConfirmed` or `termUnconfirmed`.
+    /// Whether to begin a read through the group now. If so, the caller must answer with `termConfirmed` or
+    /// `termUnconfirmed`.
     package mutating func asksForTerm() -> Bool { self.term.ask(for: self.last) }
 
     package mutating func primaryFlushed(_ lsn: LSN) {
@@ -78,12 +82,13 @@ package struct ReplyQueue: Sendable {
     /// The position for which the oldest reply waits, if only the standbys hold it up.
     package var awaited: LSN? { self.released < self.confirmed ? self.batches.first?.lsn : nil }
 
-    /// From there to the position of the newest reply.
+    /// The range from `awaited` to the position of the newest reply.
     package var allAwaited: ClosedRange<LSN>? { self.awaited.map { $0...max($0, self.batches.last?.lsn ?? 0) } }
 
     /// Advances `released`.
     ///
-    /// - Parameter mayPass: `Primacy.release`. It hears of every position that a confirmed reply waits for.
+    /// - Parameter mayPass: `Primacy.release`. It is called for every position that a confirmed reply waits for, even
+    ///   behind a blocked one, because `Primacy` judges from those positions which standbys keep up.
     package mutating func release(where mayPass: (LSN) -> Bool) {
         var isBlocked = false
         for batch in self.batches where max(batch.after, self.released) < self.confirmed {

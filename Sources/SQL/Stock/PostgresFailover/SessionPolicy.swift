@@ -7,7 +7,7 @@ package struct SessionPolicy: Equatable, Sendable {
     private static let failoverAfterName = "kintsugi.failover_after"
     private static let handoverWaitName = "kintsugi.handover_wait"
     private static let movesSessionsName = "kintsugi.move_sessions"
-    /// Clients wait 30 s for a primary.
+    /// The greatest value of either wait. It has to stay below the 30 s for which clients wait for a primary.
     private static let longestSeconds: UInt64 = 20
 
     /// For how long a silent primary keeps its role.
@@ -16,14 +16,14 @@ package struct SessionPolicy: Equatable, Sendable {
     package private(set) var handoverWait = Nanoseconds.seconds(1)
     package private(set) var movesSessions = true
 
-    /// A value that an earlier release has accepted, and that means nothing, leaves the default.
+    /// An invalid value leaves the default in place, because an earlier release may have accepted it.
     package init(_ settings: [String: String] = [:]) {
         self.failoverAfter = settings[Self.failoverAfterName].flatMap(Self.duration) ?? self.failoverAfter
         self.handoverWait = settings[Self.handoverWaitName].flatMap(Self.duration) ?? self.handoverWait
         self.movesSessions = settings[Self.movesSessionsName] != "off"
     }
 
-    /// Accepts all other settings.
+    /// Throws if `name` is one of this policy's settings and `value` is invalid. Any other setting passes.
     static func check(_ name: String, _ value: String) throws(AdminError) {
         if [Self.failoverAfterName, Self.handoverWaitName].contains(name), Self.duration(value) == nil {
             throw .refused("\(name) takes a time such as 500ms or 3s, of at most \(Self.longestSeconds)s")

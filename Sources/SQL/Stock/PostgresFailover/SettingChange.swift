@@ -4,7 +4,7 @@ package enum SettingChange: Equatable, Sendable {
     case reset(name: String)
     case resetAll
 
-    /// Those among the statements of a query. Only numbers and plain strings are read as values.
+    /// The changes that the statements of a query make. Only numbers and plain strings are read as values.
     package static func all(in sql: ArraySlice<UInt8>) -> [SettingChange] {
         var lexer = KeywordLexer(rest: sql)
         var changes: [SettingChange] = []

@@ -3,10 +3,11 @@ import ByteText
 /// What the specification means for each server.
 extension Specification {
     package static let nodeSlotPrefix = "kintsugi_node_"
-    /// The node enforces it on a primary, where PostgreSQL would also apply it to the standbys' slots.
+    /// The setting that limits the WAL that a slot holds back. On a primary the node enforces it, because PostgreSQL
+    /// would also apply it to the standbys' slots, and so cut off standbys that commits need.
     package static let slotLimit = "max_slot_wal_keep_size"
 
-    /// For administrators.
+    /// How many connections are reserved for administrators.
     package static let reservedConnections = 2
 
     /// From this version on, `CREATEROLE` gives only what its holder has.
@@ -14,9 +15,10 @@ extension Specification {
     private static let versionWithReservedConnections = 16
     private static let versionWithSlotSync = 17
 
-    /// Nil leaves the owner as it is, which on older versions is without the right.
+    /// Whether the owner may create roles. Nil leaves the owner as it is, which on older versions is without that
+    /// right.
     package var rolesRule: Bool? { self.allowsRoles ?? (self.version >= Self.versionWithSafeRoles ? true : nil) }
-    /// The standbys copy the failover slots. For that each needs a slot of its own that lasts.
+    /// Whether the standbys copy the failover slots. For that, each standby needs a permanent slot of its own.
     package var syncsSlots: Bool { self.decodes == true && self.version >= Self.versionWithSlotSync }
 
     /// The operator's settings, with those that the specification implies.

@@ -4,10 +4,13 @@ package import Replication
 
 /// What the operator has asked for.
 package struct Specification: Codable, Equatable, Sendable {
+    /// A change that would exceed this many extensions is refused. The limit bounds the specification, which is part of
+    /// the replicated record, and of which each `alter` command carries two.
     package static let maxExtensions = 64
+    /// A change that would exceed this many settings is refused, for the same reason as with `maxExtensions`.
     package static let maxSettings = 128
     package static let maxOriginBytes = 256
-    /// It also sorts by code point, but knows only the letters of ASCII.
+    /// A locale that sorts by code point like the default, but knows only the letters of ASCII.
     package static let plainLocale = "C"
 
     private var strategyName = Strategy.consensus.name
@@ -25,9 +28,9 @@ package struct Specification: Codable, Equatable, Sendable {
 
     /// A language tag for ICU, or from version 10 on `plainLocale`. Nil is `C.UTF-8`, which sorts by code point.
     package var locale: String?
-    /// Nil takes the version's default.
+    /// Whether the owner may create roles. Nil takes the default of PostgreSQL's version.
     package var allowsRoles: Bool?
-    /// It offers logical decoding. Never false, but nil.
+    /// True if the space offers logical decoding, and otherwise nil. It is never false.
     package var decodes: Bool?
 
     // From version 10 on.
@@ -45,7 +48,7 @@ package struct Specification: Codable, Equatable, Sendable {
         set { self.strategyName = newValue.name }
     }
 
-    /// Of so many copies: below how many the space stops.
+    /// The fewest copies with which a space of `copies` copies still commits.
     package func needed(of copies: Int) -> Int {
         self.strategy == .consensus ? max(self.minCopies ?? 0, copies / 2 + 1) : self.minCopies ?? (copies + 1) / 2
     }
@@ -73,7 +76,7 @@ package struct Specification: Codable, Equatable, Sendable {
         changed.allowsRoles = change.allowsRoles ?? self.allowsRoles
         if let decodes = change.decodes { changed.decodes = decodes ? true : nil }
         if let locale = change.locale { changed.locale = try Self.languageTag(of: locale) }
-        // Before version 10, that was a name for the default.
+        // Before version 10, `plainLocale` was a name for the default, so an existing space accepts it as no change.
         if self.version != 0, self.locale == nil, changed.locale == Self.plainLocale { changed.locale = nil }
         guard self.version == 0 || changed.locale == self.locale else {
             throw .refused("the locale is fixed when a space is created: create another, and import this one")

@@ -3,7 +3,7 @@ package import Replication
 /// What a standby's connections to one primary have shown so far.
 package struct StandbyProgress: Equatable, Sendable {
     package var flushed: LSN = 0
-    /// `flushed` goes back when the standby fetches WAL again.
+    /// The greatest `flushed` so far. `flushed` itself goes back when the standby fetches WAL again.
     package private(set) var mostFlushed: LSN = 0
     package var replayed: LSN = 0
     package var keepsUp = false
@@ -31,7 +31,7 @@ package struct StandbyProgress: Equatable, Sendable {
 package struct StandbyWatch: Sendable {
     package enum Verdict: Equatable, Sendable {
         case advancing
-        /// It is not fit to take over, but may still get on.
+        /// The standby is not fit to take over, but may still make progress.
         case stuck
         /// It has to be restarted.
         case hung
@@ -45,10 +45,12 @@ package struct StandbyWatch: Sendable {
         var replayed: LSN
     }
 
-    /// PostgreSQL itself reconnects after 15 s.
+    /// A standby that shows no sign of life for this long is hung. PostgreSQL itself reconnects after 15 s, which gets
+    /// its chance first.
     private static let silenceTimeout = Nanoseconds.seconds(25)
-    /// For one record, on which the server is seen to work.
+    /// How long the replay of one record may take while the server is seen to work on it.
     private static let recordTimeout = Nanoseconds.seconds(120)
+    /// A standby is stalled if it has asked for WAL this often, and has replayed nothing for at least `futileFor`.
     private static let futileRequests = 20
     private static let futileFor = Nanoseconds.seconds(3)
 

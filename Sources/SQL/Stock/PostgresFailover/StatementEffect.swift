@@ -16,7 +16,7 @@ package enum StatementEffect: Comparable, Sendable {
         "create": .grows, "refresh": .grows, "cluster": .grows, "reindex": .grows, "call": .grows, "do": .grows,
     ]
 
-    /// - Parameter isSingle: the text has one statement, so mostly its first word tells.
+    /// - Parameter isSingle: the text has one statement, so its first word usually decides.
     package init(sql: ArraySlice<UInt8>, isSingle: Bool = false) {
         var lexer = KeywordLexer(rest: sql)
         self = .frees
@@ -39,7 +39,7 @@ package enum StatementEffect: Comparable, Sendable {
         return nil
     }
 
-    /// Reads to the end of the statement.
+    /// Whether a later word shows that the statement adds data. If none does, the lexer is left at the statement's end.
     private static func writes(after first: String, _ lexer: inout KeywordLexer) -> Bool {
         var previous = first
         while case .word(let word, let depth)? = lexer.next() {
@@ -58,12 +58,12 @@ package enum StatementEffect: Comparable, Sendable {
 /// Finds the words of SQL outside its strings, quoted names and comments.
 struct KeywordLexer {
     enum Token {
-        /// In lower case, within so many parentheses.
+        /// A word in lower case, and the number of parentheses around it.
         case word(String, depth: Int)
         case semicolon
     }
 
-    /// No keyword is longer.
+    /// Words are cut to this length, which no keyword of interest exceeds.
     private static let maxWordBytes = 12
 
     var rest: ArraySlice<UInt8>
@@ -106,7 +106,7 @@ struct KeywordLexer {
         Self.beginsWord(byte) || byte.isDigit || byte == UInt8(ascii: "$")
     }
 
-    /// Nil if it was the `E` of a string with escapes.
+    /// Reads a word. Returns nil if it was the `E` of a string with escapes, which is then skipped.
     private mutating func readWord() -> String? {
         let bytes = self.rest.prefix(while: Self.continuesWord)
         self.rest.removeFirst(bytes.count)
@@ -124,7 +124,7 @@ struct KeywordLexer {
         return nil
     }
 
-    /// After its first byte. Comments nest.
+    /// Skips a block comment whose first byte has been read. Such comments nest.
     private mutating func skipComment() {
         var open = 1
         self.rest.removeFirst()

@@ -5,11 +5,11 @@ package enum CopyState: Equatable, Sendable {
     /// There is no data, or its rewind did not finish (rule 8).
     case missing
     case stopped
-    /// Its major version is not the record's, so it is neither started nor a witness.
+    /// The copy's major version is not the record's, so it is neither started nor a witness.
     case ofOtherVersion
-    /// It has repeatedly failed to start.
+    /// The server has repeatedly failed to start.
     case unusable
-    /// It has no primary to connect to, but has not yet replayed all that it has.
+    /// The server has no primary to connect to, but has not yet replayed all WAL that it has.
     case replaying
     /// `isContinuous`: this run of the server has once caught up with a primary, and could read all that it has received.
     case fenced(end: WALPosition, isContinuous: Bool)
@@ -23,17 +23,17 @@ package enum SupervisorStep: Equatable, Sendable {
     case wait
     case propose(FailoverCommand)
     case initialize
-    /// Always as a standby without a primary (rule 4).
+    /// Starts the server, always as a standby without a primary (rule 4).
     case start
     case kill
-    /// Cleanly: a primary first sends all its WAL.
+    /// Stops the server cleanly, so that a primary first sends all its WAL.
     case shutDown
     case fence
     case promote(from: WALPosition)
     case follow(from: WALPosition)
     /// Ask `Primacy`.
     case lead
-    /// This and the next two first keep what the primary lacks: see `FailoverRecord.surplus`.
+    /// This step and the next two first save the WAL that the primary lacks: see `FailoverRecord.surplus`.
     case rewind(from: WALPosition)
     case clone
     case delete
@@ -45,19 +45,20 @@ package enum SupervisorStep: Equatable, Sendable {
 
 /// Decides what one node does next with its copy. It lasts for one run of the node.
 ///
-/// The record may be old, but never older than one that this node has seen before, in any run. That is what keeps a copy fenced.
+/// The record may be old, but it must never be older than one that this node has seen before, in any run. With an older
+/// record, a fenced copy could follow the deposed primary again and acknowledge its commits (rule 1).
 package struct Supervisor: Sendable {
     package struct Needs: Sendable {
-        /// It has a corrupt page, or the operator wants it rebuilt.
+        /// The copy has a corrupt page, or the operator wants it rebuilt.
         package var repair = false
-        /// For a changed setting.
+        /// A changed setting takes effect only with a restart.
         package var restart = false
         /// The node is stopping.
         package var relief = false
         /// The node's own log finds the disk unhealthy.
         package var soundDisk = false
         package var roomForClone = RoomForClone.beside
-        /// Of the data that an upgrade has set aside.
+        /// The major version of the data that an upgrade has set aside.
         package var keptVersion: Int?
         /// The number of the upgrade for which this run has converted its copy.
         package var convertedFor: Int?
@@ -65,11 +66,12 @@ package struct Supervisor: Sendable {
         package init() {}
     }
 
-    /// After a crash a standby may have more WAL than it has acknowledged, and would be rewound. So a short replay is awaited.
+    /// How long a replay is awaited before the copy testifies with only its acknowledged position. After a crash, a
+    /// standby may have more WAL than it has acknowledged, and would then have to be rewound.
     private static let replayGrace = Nanoseconds.seconds(1)
 
     private let me: Int
-    /// Of the term whose choice waits for this copy's replay.
+    /// Measures how long the present term's choice has waited for this copy's replay.
     private var replay = Stagnation<Int>()
     private var witness: Witness
     private var upgrader: Upgrader
@@ -80,15 +82,18 @@ package struct Supervisor: Sendable {
         self.upgrader = Upgrader(node: node)
     }
 
-    /// - Parameter acknowledged: the copy receives no more WAL, has run throughout, and has acknowledged none beyond this.
+    /// - Parameter acknowledged: a position beyond which the copy has acknowledged nothing. It is given only if the
+    ///   copy receives no more WAL and has run throughout.
     package mutating func next(
         _ record: FailoverRecord, _ copy: CopyState, needs: Needs = Needs(), acknowledged: WALPosition? = nil,
         in surroundings: Surroundings, now: Instant
     ) -> SupervisorStep {
         self.witness.noteRunning(now)
         if let step = self.upgrader.next(record, copy, needs) { return step }
+        // A copy that is no longer wanted is deleted only while the space serves, when the quorum has every commit.
         guard record.keeps(self.me) else { return copy != .missing && record.phase == .serving ? .delete : .wait }
         switch copy {
+        // A server of an earlier term must stop acknowledging before its node does anything else (rule 1).
         case .primary(let term, _) where term != record.term: return .kill
         case .following(let term) where term != record.term, .stalled(let term) where term != record.term: return .fence
         default: break
@@ -96,6 +101,7 @@ package struct Supervisor: Sendable {
         if record.primary == self.me, record.phase != .fencing { return self.lead(record, copy, needs, surroundings) }
         func rebuild() -> SupervisorStep { self.rebuild(record, copy, needs.roomForClone, surroundings) }
         switch copy {
+        // Only a space that has never served may begin empty. In any other, a missing copy is cloned.
         case .missing where record.primary == self.me && record.lastService == nil:
             return needs.roomForClone == .beside ? .initialize : .awaitRoom
         case .missing, .stalled, .ofOtherVersion: return record.hasPrimary ? rebuild() : .wait
@@ -125,6 +131,8 @@ package struct Supervisor: Sendable {
     private func lead(
         _ record: FailoverRecord, _ copy: CopyState, _ needs: Needs, _ surroundings: Surroundings
     ) -> SupervisorStep {
+        // The appointment rests on the position that this node reported. A copy that ends elsewhere, as it may after a
+        // restart, could lack commits, and gives up the term below.
         if case .fenced(let end, _) = copy, record.phase == .promoting, self.witness.hasTestified(end, in: record) {
             return .promote(from: end)
         }
@@ -142,7 +150,7 @@ package struct Supervisor: Sendable {
         return .propose(.handOver(term: record.term, successor: successor))
     }
 
-    /// Nil if the copy has to be cloned.
+    /// The step by which a fenced copy joins the new primary, or nil if the copy has to be cloned.
     private func join(_ record: FailoverRecord, from end: WALPosition, _ room: RoomForClone) -> SupervisorStep? {
         if record.hasLostOwnWAL(self.me, endingAt: end) { return nil }
         if record.continues(end) {
@@ -153,7 +161,9 @@ package struct Supervisor: Sendable {
         return record.fork(of: end.timeline) == nil || room == .none ? nil : .rewind(from: end)
     }
 
-    /// The old data stays until the new is whole, unless only one of them fits (rule 11).
+    /// The step towards a fresh clone. The old data stays until the new is whole, unless only one of them fits. In that
+    /// case the copy is deleted only after it has left the quorum, and while the others are in service. Otherwise it
+    /// might take the second of a commit's two copies with it (rule 11).
     private func rebuild(
         _ record: FailoverRecord, _ copy: CopyState, _ room: RoomForClone, _ surroundings: Surroundings
     ) -> SupervisorStep {
@@ -169,7 +179,8 @@ package struct Supervisor: Sendable {
         }
     }
 
-    /// One at a time and the primary last, so a setting with which PostgreSQL cannot start stops only one standby.
+    /// Whether it is this copy's turn to restart. Copies restart one at a time and the primary last, so a setting with
+    /// which PostgreSQL cannot start stops only one standby.
     private func mayRestart(_ record: FailoverRecord, _ surroundings: Surroundings) -> Bool {
         record.holders.filter { $0 != self.me && $0 != record.primary && surroundings.available.contains($0) }
             .allSatisfy {

@@ -19,7 +19,8 @@ package struct Condition: Codable, Equatable, Sendable {
 package struct Triage: Sendable {
     /// Without a successful probe for this long, a copy is hung.
     package static let hangTimeout = Nanoseconds.seconds(10)
-    /// Disks of one size fill together, but the standbys' a moment later.
+    /// How long a primary's disk must be scarce before it hands over. Disks of one size fill together, the standbys' a
+    /// moment later, so an immediate handover could go to a disk that is about to be full too.
     private static let scarcityDelay = Nanoseconds.seconds(2)
 
     package private(set) var condition = Condition()
@@ -31,15 +32,15 @@ package struct Triage: Sendable {
     package init(node: Int) { self.me = node }
 
     /// - Parameters:
-    ///   - probes: counts the successful ones.
-    ///   - workTime: of the `DiskWait`, if there is one.
+    ///   - probes: the number of successful probes so far.
+    ///   - workTime: the time on the clock of the `DiskWait`, if there is one.
     package mutating func observe(probes: Int, room: Room, now: Instant, workTime: Instant? = nil) {
         let silence = self.probes.note(probes, now: workTime ?? now)
         self.condition = Condition(room: room, isHung: silence >= Self.hangTimeout)
         self.hasLastingScarcity = self.room.note(room, now: now) >= Self.scarcityDelay && room == .scarce
     }
 
-    /// - Parameter mayDiagnose: the record takes `diagnose`.
+    /// - Parameter mayDiagnose: the record's version knows the command `diagnose`.
     package func next(_ record: FailoverRecord, in surroundings: Surroundings, mayDiagnose: Bool) -> FailoverCommand? {
         if mayDiagnose, record.condition(of: self.me) != self.condition {
             return .diagnose(node: self.me, condition: self.condition)
@@ -52,7 +53,8 @@ package struct Triage: Sendable {
         guard record.primary == self.me, record.phase != .fencing else { return nil }
         let successors = record.successors(in: surroundings)
         if self.condition.isHung {
-            // It cannot stop cleanly. Before it serves, no standby is in service that could show its health.
+            // A hung primary cannot stop cleanly, so it is deposed, if another copy could take over. Before the term
+            // serves, no standby is in service yet, so any available holder that is not hung counts.
             let hasOthers = record.holders.contains {
                 $0 != self.me && surroundings.available.contains($0) && !record.condition(of: $0).isHung
             }

@@ -3,7 +3,7 @@ import AdminAPI
 package enum UpgradeStep: Equatable, Sendable {
     /// Shuts the primary down, and makes a copy of its data in the new format.
     case convert
-    /// Makes that the node's copy. Like a clone, it keeps the old version's data.
+    /// Makes the converted data the node's copy. Like a clone, this keeps the old version's data.
     case adopt
     /// Replaces the copy with the kept data.
     case revert
@@ -13,12 +13,12 @@ package enum UpgradeStep: Equatable, Sendable {
 /// The part of a `Supervisor` that takes its copy to a new major version, or back.
 struct Upgrader: Sendable {
     private let me: Int
-    /// A timeline is begun only once (rule 3).
+    /// The term in which this run has promoted its copy. A second promotion would begin a timeline twice (rule 3).
     private var promotedIn: Int?
 
     init(node: Int) { self.me = node }
 
-    /// Nil leaves the step to the usual rules.
+    /// The upgrade's next step, or nil if the supervisor's usual rules decide.
     mutating func next(_ record: FailoverRecord, _ copy: CopyState, _ needs: Supervisor.Needs) -> SupervisorStep? {
         guard let upgrade = record.upgrade else { return nil }
         if let kept = needs.keptVersion, let version = record.specification?.version {

@@ -5,7 +5,7 @@ import Formats
 package struct WALReader {
     /// Why there is no next record.
     package enum Stop: Error, Equatable {
-        /// It would reach beyond the limit.
+        /// The next record would reach beyond the limit.
         case incomplete
         /// The bytes are no record: the WAL ends here, or is damaged.
         case invalid
@@ -29,7 +29,7 @@ package struct WALReader {
         var commits: Bool { self.resourceManager == 1 && [0x00, 0x10, 0x30].contains(self.operation & 0x70) }
         var changesSequence: Bool { self.resourceManager == 15 }
         var isMessage: Bool { self.resourceManager == 21 }
-        /// Of most records, only the first page's name matters.
+        /// How much of the record's body is kept for parsing. Of most records, only the first page's name matters.
         var bytesOfInterest: Int {
             self.resourceManager == 1 || WALRecord.insertsMany(manager: self.resourceManager, info: self.info)
                 ? 1 << 20 : self.isMessage ? Int(WALReader.pageBytes) : 64
@@ -49,11 +49,11 @@ package struct WALReader {
 
     /// The end of the last record that was read.
     package private(set) var end: LSN
-    /// Among the records that were read, without the node's own probes.
+    /// The number of commits among the records that were read, without the node's own probes.
     package private(set) var commits = 0
-    /// The last one that was read.
+    /// The last record that was read.
     package private(set) var record = WALRecord.other
-    /// Whether that one sets or advances a sequence, which takes effect without a commit.
+    /// Whether the last record sets or advances a sequence, which takes effect without a commit.
     package private(set) var changesSequence = false
 
     private let limit: LSN
@@ -101,7 +101,8 @@ package struct WALReader {
         while true { if let stop = self.readRecord() { return stop } }
     }
 
-    /// The limit is a flush position. That lies within a record only at the end of a page, or else the record's length is damaged.
+    /// Reads the next record for `InvisibleWAL`. The limit must be a flush position, which lies within a record only at
+    /// the end of a page. A record that crosses any other limit has a damaged length, and is unreadable.
     package mutating func readVisibility() -> InvisibleWAL.Reading {
         switch self.readRecord() {
         case nil: .record(end: self.end, isVisible: self.isVisible)
@@ -110,10 +111,10 @@ package struct WALReader {
         }
     }
 
-    /// Returns nil if there was one.
+    /// Reads the next record. Returns nil on success, and otherwise the reason why there is no record.
     package mutating func readRecord() -> Stop? {
         var position = self.end
-        // A corrupt file may name any position.
+        // A corrupt file may name any position, and a huge one would overflow the arithmetic that follows.
         guard position < 1 << 62 else { return .invalid }
         while true {
             do {
@@ -186,7 +187,7 @@ package struct WALReader {
         guard flags & continues != 0 else { throw .stop(.invalid) }
     }
 
-    /// A recycled segment has pages with older addresses.
+    /// Loads a page and checks its address, because a recycled segment still has pages with older addresses.
     private mutating func page(at address: LSN) throws(Interruption) -> [UInt8] {
         if let page, page.address == address { return page.bytes }
         guard let bytes = self.load(address), bytes.count == Self.pageBytes,

@@ -6,9 +6,9 @@ package import Replication
 package enum WALRecord: Equatable, Sendable {
     package struct Ending: Equatable, Sendable {
         package var time: WallTime
-        /// With its subtransactions.
+        /// The transaction and its subtransactions.
         package var transactions: [UInt32]
-        /// Of the tables and indexes that it has dropped, truncated or rewritten.
+        /// The files of the tables and indexes that the transaction has dropped, truncated or rewritten.
         package var removedFiles: [UInt32] = []
         package var changesSchema = false
     }
@@ -20,7 +20,7 @@ package enum WALRecord: Equatable, Sendable {
 
     case commit(Ending)
     case abort(Ending)
-    /// To the first page that it names.
+    /// A change to `file`, which holds the first page that the record names.
     case change(Change, file: UInt32, transaction: UInt32)
     case other
 
@@ -63,7 +63,7 @@ package enum WALRecord: Equatable, Sendable {
         self = record ?? .other
     }
 
-    /// As `COPY` does. The number of rows is at the record's end.
+    /// Whether the record inserts several rows, as `COPY` does. The number of rows is at the record's end.
     static func insertsMany(manager: UInt8, info: UInt8) -> Bool {
         manager == Manager.heap2 && info & Operation.mask == Operation.insertMany
     }
@@ -76,7 +76,7 @@ package enum WALRecord: Equatable, Sendable {
         return Int(try reader.read(UInt16.self))
     }
 
-    /// Nil if the header of a page comes first.
+    /// Reads the length of the record's main data. Returns nil if the header of a page comes first.
     private static func mainDataLength(_ reader: inout ByteReader) throws -> Int? {
         enum Tag: UInt8 {
             case topTransaction = 252
@@ -93,7 +93,8 @@ package enum WALRecord: Equatable, Sendable {
         return nil
     }
 
-    /// Nil if the record names no page. The reader then stands at its main data.
+    /// The file of the first page that the record names. If it names none, the result is nil, and the reader stands at
+    /// the record's main data.
     private static func firstFile(_ reader: inout ByteReader) throws -> UInt32? {
         guard try Self.mainDataLength(&reader) == nil else { return nil }
         let hasImage: UInt8 = 0x10
@@ -109,7 +110,7 @@ package enum WALRecord: Equatable, Sendable {
         return try Self.file(&reader)
     }
 
-    /// After its tablespace and its database.
+    /// Reads a file's number, skipping its tablespace and its database.
     private static func file(_ reader: inout ByteReader) throws -> UInt32 {
         _ = try reader.take(8)
         return try reader.read(UInt32.self)

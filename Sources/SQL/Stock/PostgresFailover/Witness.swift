@@ -25,15 +25,15 @@ struct Witness: Sendable {
         var end: WALPosition
         var testimony: Testimony
         var sentAt: Instant
-        /// Of the other copies' `replaySteps`.
+        /// For each other copy, how long its `replaySteps` have stood still.
         var replays: [Int: Stagnation<Int>] = [:]
     }
 
     /// How long an appointment waits for witnesses that it does not need. One with more WAL would have to be rewound.
     private static let courtesy = Nanoseconds.seconds(1)
-    /// For a copy whose replay shows no progress. That covers the restart of a server that hangs.
+    /// How long to wait for a copy whose replay shows no progress. This covers the restart of a server that hangs.
     private static let patience = Nanoseconds.seconds(15)
-    /// For a copy that has found itself hung already.
+    /// The shorter wait for a copy that has already found itself hung.
     private static let patienceWithHung = Nanoseconds.seconds(4)
     /// A failover waits at most this long for a copy that replays. The successor is then chosen without that copy.
     private static let longestWait = Nanoseconds.seconds(600)
@@ -48,12 +48,13 @@ struct Witness: Sendable {
 
     mutating func noteRunning(_ now: Instant) { self.startedAt = self.startedAt ?? now }
 
-    /// Whether the record has what this run has said. An earlier run may have had more.
+    /// Whether the record has the position that this run of the node has reported. A report of an earlier run does not
+    /// count, because the copy may have had more WAL then.
     func hasTestified(_ end: WALPosition, in record: FailoverRecord) -> Bool {
         self.statement?.term == record.term && self.statement?.end == end && record.fenced[self.me] == end
     }
 
-    /// Nil if there is nothing new to say.
+    /// The command with which this copy testifies, or nil if there is nothing new to say.
     mutating func testify(
         _ record: FailoverRecord, _ end: WALPosition, isContinuous: Bool, in surroundings: Surroundings, now: Instant
     ) -> FailoverCommand? {
@@ -74,7 +75,8 @@ struct Witness: Sendable {
         return .fenced(term: record.term, node: self.me, end: end, awaited: awaited, testimony: testimony)
     }
 
-    /// The last primary has to restart first, which is worth the wait only if it may have acknowledged more.
+    /// The members that the appointment waits for during `courtesy`. The last primary has to restart first, which is
+    /// worth the wait only if it may have acknowledged more than its standbys have.
     private func expected(_ record: FailoverRecord, _ surroundings: Surroundings) -> [Int] {
         let awaitsPrimary = record.quorum.lag > 0 && record.successor == nil
         return record.quorum.members.filter {
@@ -105,8 +107,8 @@ struct Witness: Sendable {
 }
 
 extension FailoverRecord {
-    /// After a failover, no commit is possible without the last primary's copy. Waiting for its replay then costs nothing, while
-    /// passing it over can cost a rewind or a clone.
+    /// Whether no commit is possible after a failover without the last primary's copy. Waiting for its replay then
+    /// costs nothing, while passing it over can cost a rewind or a clone.
     fileprivate var needsLastPrimary: Bool {
         guard let specification, self.successor == nil, self.holders.contains(self.primary) else { return false }
         return specification.needed(of: self.holders.count) == self.holders.count
