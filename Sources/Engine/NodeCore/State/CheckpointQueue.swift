@@ -1,23 +1,24 @@
 import PageStore
 import Replication
 
-/// The groups that this node leads whose checkpoints are due. A few begin at a time, as each costs two syncs on the one thread that
-/// writes snapshots:
+/// The groups that this node leads and whose checkpoints are due. Only a few begin at a time, because each costs two
+/// syncs on the one thread that writes snapshots. Without the queue:
 ///
 /// 1. 900 small spaces and a large one are due together, as they share the journal and the limit of their logs.
 /// 2. Every few blocks of the large snapshot wait for hundreds of syncs. It takes a minute, and the logs are full long before.
 struct CheckpointQueue {
-    /// Of those under way: eight small ones, or one that is large.
+    /// No further checkpoint begins while those under way cost this much: eight small ones, or one that is large.
     private static let maxCost = 8 * Self.syncBytes
-    /// One that takes longer, or is never committed, holds up no other.
+    /// After this long, a checkpoint no longer counts as under way. So one that is slow, or never committed, holds up
+    /// no other.
     private static let patience = Nanoseconds.seconds(1)
-    /// What a snapshot costs beside its bytes, about.
+    /// The rough cost of a snapshot's syncs, expressed in bytes.
     private static let syncBytes = 256 << 10
 
     /// Oldest first.
     private var waiting: [Group] = []
     private var underWay: [(group: Group, since: Instant, cost: Int)] = []
-    /// What those that were worth most have cost beyond those that had waited longest.
+    /// How much more was spent on the groups of the greatest worth than on those that had waited longest.
     private var balance = 0
 
     mutating func add(_ group: Group) {
@@ -26,8 +27,10 @@ struct CheckpointQueue {
         self.waiting.append(group)
     }
 
-    /// Half of the cost goes to those that are worth most, half to those that have waited longest: a quiet group frees little memory,
-    /// but it holds segments of the journal. Nil where none may begin. O(waiting).
+    /// The group whose checkpoint is to begin next, or nil if none may begin. O(waiting).
+    ///
+    /// Half of the cost goes to the groups that are worth most, and half to those that have waited longest. A quiet
+    /// group frees little memory, but must have its turn because it holds segments of the journal.
     mutating func next(now: Instant) -> Group? {
         self.underWay.removeAll { group, since, _ in
             now - since >= Self.patience || !group.checkpoint.isProposed && group.checkpoint.running == nil
@@ -40,20 +43,21 @@ struct CheckpointQueue {
         return self.waiting.remove(at: at)
     }
 
-    /// The one that `next` gave.
+    /// Notes that the checkpoint of the group that `next` returned has been proposed.
     mutating func began(_ group: Group, now: Instant) {
         let cost = Self.cost(of: group)
         self.underWay.append((group, now, cost))
         self.balance += self.balance > 0 ? -cost : cost
     }
 
-    /// Bytes of memory that it lets go for each that it writes; before all else, where somebody waits for it.
+    /// The bytes of memory that the checkpoint frees for each byte that it writes. The system group, and a checkpoint
+    /// that somebody waits for, come before all others.
     private static func worth(of group: Group) -> Double {
         if group.id == .system || group.checkpoint.isNextAwaited { return .infinity }
         return Double(group.bytesSinceCheckpoint) / Double(Self.cost(of: group))
     }
 
-    /// In bytes. Of pages only those that have changed are written.
+    /// The checkpoint's cost in bytes. A paged state writes only the pages that have changed.
     private static func cost(of group: Group) -> Int {
         max(0, group.paged?.grownBytes ?? group.countedMemory) + Self.syncBytes
     }

@@ -6,21 +6,23 @@ package import Replication
 package enum SnapshotOutlook {
     case ready(SnapshotMark)
     case underWay
-    /// The disk has refused the last one, or the replicas differ. It is tried again.
+    /// The disk has refused the last snapshot, or the replicas' states differ. The snapshot will be tried again.
     case hindered
     /// There is no such group.
     case gone
 }
 
-/// Checkpoints. One is an entry of the log, so that every replica takes its snapshot of the same state; equal states give
-/// equal files. The state is serialised in slices between other work, shard by shard, the first write to a shard not yet
-/// done doing it first; the file is written by another thread.
+/// Decides when checkpoints are due, and writes their snapshots.
+///
+/// A checkpoint is an entry of the log, so that every replica takes its snapshot of the same state, and equal states
+/// give equal files. The state is serialised shard by shard, in slices between other work. A write to a shard that is
+/// not serialised yet serialises that shard first. Another thread writes the file.
 package final class CheckpointWriter: CorePart {
     private let journal: JournalBatcher
     private let disks: DiskWatch
     private let memory: MemoryKeeper
     private var checkpointQueue = CheckpointQueue()
-    /// Another one where `namedSnapshots` may be.
+    /// Changes whenever `namedSnapshots` may have changed.
     package private(set) var namedSnapshotsVersion: UInt64 = 0
 
     init(_ table: GroupTable, journal: JournalBatcher, disks: DiskWatch, memory: MemoryKeeper) {
@@ -32,7 +34,7 @@ package final class CheckpointWriter: CorePart {
         if self.isCheckpointDue(of: group) { self.checkpointQueue.add(group) }
     }
 
-    /// Of those that are due, as many as may begin.
+    /// Proposes as many of the due checkpoints as the queue lets begin.
     func proposeCheckpoints() {
         while let group = self.checkpointQueue.next(now: self.now) {
             guard group.agenda != nil, self.isCheckpointDue(of: group),
@@ -47,7 +49,7 @@ package final class CheckpointWriter: CorePart {
         }
     }
 
-    /// It leads, and enough has happened since the last one.
+    /// Whether this node leads the group, and enough has happened since the last checkpoint.
     private func isCheckpointDue(of group: Group) -> Bool {
         guard group.isLeader, group.replica.hasCommittedInTerm, !group.checkpoint.isProposed,
             group.checkpoint.running == nil, group.incoming == nil, group.hasState, !self.yieldsToBackup(group)
@@ -57,8 +59,8 @@ package final class CheckpointWriter: CorePart {
             || self.now - group.checkpoint.lastAt >= Self.intervalForRoom && self.givesRoomBack(group)
             || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
         let hasNews = group.lastEffectiveIndex > group.checkpoint.lastIndex
-        // A quiet group's few entries, whatever they are, keep every segment since from being used again, as all groups
-        // share the journal.
+        // All groups share the journal. So even a few entries of a quiet group, whatever their kind, keep every later
+        // segment from being reused.
         let holdsJournal =
             self.journalSince(group) >= self.journalDistance(of: group)
             && group.appliedIndex > group.checkpoint.lastIndex
@@ -77,7 +79,8 @@ package final class CheckpointWriter: CorePart {
     private static let intervalForRoom = Nanoseconds.seconds(5)
     private static let noteworthyShrinking = 4 << 20
 
-    /// The state has shrunk on its disk only after a checkpoint. Until one, room is also kept for a database's changed pages.
+    /// Whether a checkpoint would free room on the disk. A state that has shrunk takes less room only after a
+    /// checkpoint, and until then room is also reserved for a database's changed pages.
     private func givesRoomBack(_ group: Group) -> Bool {
         guard let paged = group.paged else {
             return group.machine.usedMemory + Self.noteworthyShrinking < group.checkpoint.durableSize / 2
@@ -86,19 +89,22 @@ package final class CheckpointWriter: CorePart {
         return paged.size + Self.noteworthyShrinking < storedBytes || !self.disks.room.isAmple(for: .tables)
     }
 
-    /// Time alone does not have a large state written again: one row a minute would cost a gigabyte a minute.
+    /// Whether the interval alone justifies a checkpoint. A large state also needs enough changes, or one row a minute
+    /// would cost a gigabyte a minute.
     private func isWorthWriting(_ group: Group) -> Bool {
         group.checkpoint.durableSize <= 128 << 20 || group.checkpoint.bytesSince >= group.checkpoint.durableSize / 32
     }
 
-    /// Who wants a checkpoint wants one that counts. Where the last waits for the others' word it has some time for that.
+    /// How long after the last checkpoint a requested one may begin. The requester needs a snapshot that counts, so a
+    /// snapshot that still awaits the others' digests gets time to be confirmed.
     private func pauseBeforeWanted(of group: Group) -> Nanoseconds {
         group.checkpoint.pending.isEmpty ? 0 : .seconds(5)
     }
 
-    /// The leader goes by its own journal. A follower's may be longer: a disk that is faster takes the same log in more
-    /// batches, each of which fills its last block, and what it held at its start counts too. Beyond twice what is due it
-    /// asks.
+    /// Lets a follower ask for a checkpoint when its journal has grown by twice the usual distance.
+    ///
+    /// The leader goes by its own journal, but a follower's may be longer. A faster disk takes the same log in more
+    /// batches, each of which pads its last block, and what the journal held at the node's start counts too.
     func considerAskingForCheckpoint(of group: Group) {
         guard !group.isLeader, group.hasState, group.checkpoint.running == nil,
             group.appliedIndex > group.checkpoint.lastIndex,
@@ -107,18 +113,21 @@ package final class CheckpointWriter: CorePart {
         self.table.requestCheckpoint(of: group, atMostEvery: .seconds(1))
     }
 
-    /// Bytes of log from one checkpoint to the next. A larger state is written again only after more log, so that
-    /// checkpoints do not write several times what the log does; up to a limit, as the log is held in memory until then: with
-    /// little memory that counts for more.
+    /// Bytes of log from one checkpoint to the next. The distance grows with the state, so that checkpoints do not
+    /// write several times as much as the log does. It is capped, the more so with little memory, because the log stays
+    /// in memory until the checkpoint.
     private func logDistance(of group: Group) -> Int {
         let bytes = self.configuration.checkpointBytes
         let share = min(self.memory.maxLogBytes(of: group) / 4, max(self.configuration.maxMemory / 8, 4 << 20))
         return min(max(bytes, group.checkpoint.durableSize), bytes * 4, share)
     }
 
-    /// Bytes of journal from one checkpoint to the next: small batches take several times their log's bytes. As much as the
-    /// last snapshot: so a data directory stays within about twice its snapshot, and segments are used again rather than
-    /// made, which others' syncs wait for. On a disk that is down to its margin, the journal has to stay within that.
+    /// Bytes of journal from one checkpoint to the next. This is measured apart from the log, because small batches
+    /// take several times their log's bytes.
+    ///
+    /// The distance is at least the last snapshot's size. So a data directory stays within about twice its snapshot,
+    /// and segments are reused instead of created, which would delay other syncs. On a disk that is down to its margin,
+    /// the journal has to stay within that margin.
     private func journalDistance(of group: Group) -> Int {
         let affordable = self.disks.room.isShort(for: .contents) ? self.disks.room.margin / 4 : .max
         return max(min(self.configuration.checkpointBytes, affordable), group.checkpoint.durableSize)
@@ -128,11 +137,12 @@ package final class CheckpointWriter: CorePart {
 
     func beginCheckpoint(_ group: Group, at entry: Entry) {
         group.checkpoint.reached(entry, now: self.now, journalBytes: self.journal.bytes)
-        // One at a time: where the disk is so slow that the last is not done, this one is left out.
+        // Only one snapshot is written at a time. If the last one is not done yet, this checkpoint is skipped.
         guard group.checkpoint.running == nil, group.crashGuard?.awaitsSkipEntry != true else { return }
         guard !self.isDeepInSpool(group) else { return }
-        // A state that is made anew has to show itself at one checkpoint; no other is to be under way then, unless
-        // others wait there for a third opinion: without it they would never come to this replica's checkpoint.
+        // A state that is being rebuilt must take its snapshot at the disputed checkpoint, so no earlier snapshot may
+        // be under way then. The exception is a checkpoint at which the others wait for a third opinion: without it,
+        // they would never reach this replica's checkpoint.
         if let divergence = group.divergence, entry.index < divergence.index,
             !group.digests.awaitsMajority(at: entry.index)
         {
@@ -144,12 +154,12 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.begin(mark)
         self.effects.events.append(.checkpointBegun(group.id, entry.index))
         self.effects.snapshots.append(.begin(group.id, mark))
-        // First the sessions. They are small, as a rule, and they change with every entry.
+        // The sessions are written first and at once, because they change with every entry. They are usually small.
         for block in group.sessions.encodedBlocks() { self.hand(block, of: group) }
         group.machine.beginCheckpoint()
     }
 
-    /// Serialises on, as far as the disk keeps up and no faster than need be: a block a turn.
+    /// Serialises one more block in this turn, if the disk keeps up and the checkpoint's pace allows it.
     func pumpCheckpoint(_ group: Group) {
         guard case .some = group.checkpoint.running, !group.checkpoint.isSerialised, self.mayPump(group) else { return }
         if let stretch = group.paged?.nextPages(maxBytes: self.configuration.snapshotBlockBytes) {
@@ -174,22 +184,25 @@ package final class CheckpointWriter: CorePart {
                     of: group, stateBytes: group.paged?.checkpointBytes ?? group.machine.usedMemory)
     }
 
-    /// How much of the running checkpoint may be written by now. It shares disk and processor with the clients' writes, on
-    /// all nodes at once: so it takes its time, a quarter of the interval or more, or half of the log until the next one is due,
-    /// whichever comes first. Small states are written at once.
+    /// How many bytes of the running checkpoint may have been written by now.
+    ///
+    /// A checkpoint competes with the clients' writes for disk and processor, on all nodes at once. So it is spread
+    /// over at least a quarter of the interval, or over half of the log until the next checkpoint, whichever ends
+    /// first. Small states are written at once.
     private func checkpointAllowance(of group: Group, stateBytes: Int) -> Int {
-        // The next one has come, and was left out.
+        // If the next checkpoint has already come and was skipped, this one is late, and goes at full speed.
         guard let mark = group.checkpoint.running, mark.index >= group.checkpoint.lastIndex else { return .max }
-        // Nothing is served before it is done, here or elsewhere: where others differ this one's word decides. Or this node is no
-        // copy that counts before it is done.
+        // Pacing would prolong an outage if this state is in doubt, or if the others differ and wait for this digest. A
+        // detached replica also hurries, because it counts as a copy again only after this snapshot.
         guard group.divergence == nil, !group.replica.isDetached, !group.digests.isDisputed(at: mark.index) else {
             return .max
         }
-        // Nothing is written before it is done.
+        // Pacing would also hold up writes that wait for the memory that this checkpoint frees.
         if group.paged != nil, self.memory.budget.states >= self.configuration.maxMemory { return .max }
         if self.memory.budget.wantsCheckpoint(of: group) { return .max }
         let time = max(1, self.configuration.checkpointInterval / 4, Nanoseconds(stateBytes) * Self.quietPace)
-        // A replayed one has had its time. Otherwise a node that restarts often would never finish one.
+        // A replayed checkpoint is credited with the time that has passed in the log. Otherwise a node that restarts
+        // often would never finish one.
         let logged = Double(group.appliedTime.nanoseconds) - Double(mark.time.nanoseconds)
         let byTime = max(Double(self.now - group.checkpoint.lastAt), logged) / Double(time)
         let byLog = Double(group.bytesSinceCheckpoint) / Double(max(1, self.logDistance(of: group) / 2))
@@ -199,9 +212,9 @@ package final class CheckpointWriter: CorePart {
         return (1 << 20) + awaited + (share >= 1 ? Int.max / 2 : Int(share * Double(stateBytes)))
     }
 
-    /// Nanoseconds for each byte where somebody waits: 64 MB a second.
+    /// Nanoseconds per byte if somebody waits for the snapshot: about 64 MB a second.
     private static let awaitedPace = 15
-    /// The same where nothing presses: 16 MB a second.
+    /// Nanoseconds per byte if nothing is urgent: about 16 MB a second.
     private static let quietPace: Nanoseconds = 60
 
     private func hand(_ block: [UInt8], of group: Group) {
@@ -225,7 +238,7 @@ package final class CheckpointWriter: CorePart {
         if group.checkpoint.running != nil { self.effects.snapshots.append(.abandon(group.id)) }
     }
 
-    /// What is being serialised or written is of a state that goes.
+    /// Gives up the running snapshot, because the state that it is taken of is about to be dropped.
     func abandonCheckpoint(of group: Group) {
         guard group.checkpoint.running != nil else { return }
         if !group.checkpoint.isSerialised {
@@ -235,7 +248,7 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.end()
     }
 
-    /// The disk refused. The log stays as it is; the next checkpoint tries again, and one is asked for (`considerTryingAgain`).
+    /// The disk has refused the snapshot. The log stays as it is, and `LogLimit` asks for another checkpoint.
     package func snapshotFailed(_ id: GroupID, index: LogIndex) {
         guard let group = self.table.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
         if !group.checkpoint.isSerialised { group.machine.cancelCheckpoint() }
@@ -243,7 +256,8 @@ package final class CheckpointWriter: CorePart {
         self.snapshotTried(group, isDurable: false)
     }
 
-    /// A snapshot is the newest that counts: the journal is told, and entries that nobody near needs go.
+    /// Makes a snapshot the newest that counts: records it in the journal, and drops the entries that no peer is about
+    /// to need.
     func adopt(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
         self.name(mark, standing, of: group)
         self.effects.records.append(.snapshot(group.id, mark, standing))
@@ -253,8 +267,8 @@ package final class CheckpointWriter: CorePart {
         self.restOnSnapshot(group)
     }
 
-    /// A state on the disk rests on the snapshot that counts: that is the one which peers can repair. One that is being made anew
-    /// does so when it has come so far.
+    /// Makes a paged state read its pages from the snapshot that counts, because peers can repair only that one. A
+    /// state that is being rebuilt switches once it has reached that snapshot's index.
     func restOnSnapshot(_ group: Group) {
         guard let pages = group.checkpoint.pages, let state = group.paged, state.stored?.index ?? 0 < pages.index,
             group.applyLimit != nil, group.appliedIndex >= pages.index
@@ -263,8 +277,10 @@ package final class CheckpointWriter: CorePart {
         group.countedMemory = state.usedMemory
     }
 
-    /// For a state that is made anew, and so passes its checkpoints again, or a log that ends at `index`. Did their snapshots still
-    /// wait, each would wait twice: the file would go with the older one, and the newer would come to count without it.
+    /// Drops the unconfirmed snapshots after `index`, when the log is cut there or the state is rebuilt.
+    ///
+    /// A rebuilt state passes its checkpoints again. If their old snapshots stayed pending, each would be listed twice.
+    /// Its file would be deleted with the older listing, and the newer one would come to count without a file.
     func dropPendingSnapshots(of group: Group, after index: LogIndex) {
         for pending in group.checkpoint.pending where pending.mark.index > index {
             self.effects.snapshots.append(.drop(group.id, index: pending.mark.index))
@@ -272,13 +288,16 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.dropPending { $0 > index }
     }
 
-    /// Bytes of log before a snapshot that are kept for peers and the archive at most.
+    /// The most bytes of log before a snapshot that are kept for peers and the archive.
     func keptBytes(of group: Group) -> Int {
         min(self.configuration.checkpointBytes * 2, self.memory.maxLogBytes(of: group) / 4)
     }
 
-    /// A peer of release 0.9.0 has no spool. So it must find all that follows its snapshot in this log, or under load it would
-    /// need the next snapshot as soon as it had this one. That log goes before it can hold up a write.
+    /// Drops the log that the snapshot at `mark` covers, except what peers still need.
+    ///
+    /// A peer of release 0.9.0 has no spool, so it must find all entries after its snapshot in this log. Otherwise,
+    /// under load, it would need the next snapshot as soon as it had this one. Those entries are dropped before they
+    /// can hold up a write.
     func compactLog(of group: Group, at mark: SnapshotMark) {
         let usual = self.compactionIndex(of: group, mark)
         var index = usual
@@ -294,8 +313,9 @@ package final class CheckpointWriter: CorePart {
         group.replica.compact(through: index, mark: mark)
     }
 
-    /// How far the log may go, with a snapshot at `mark`. A peer that lags a little is served from the log: cheaper than a
-    /// snapshot for both. Every replica keeps what is not archived yet, since any may lead next.
+    /// The index through which the log may be dropped, given a snapshot at `mark`. Entries stay for a peer that lags a
+    /// little, because they are cheaper than a snapshot for both sides. Every replica keeps what is not archived yet,
+    /// since any of them may lead next.
     private func compactionIndex(of group: Group, _ mark: SnapshotMark) -> LogIndex {
         var wanted = group.lent.all.reduce(mark.index) { min($0, $1.progress.lastIndex) }
         if group.isLeader {
@@ -308,7 +328,8 @@ package final class CheckpointWriter: CorePart {
             }
         }
         let reach = self.keptBytes(of: group)
-        // By what the group has written, or a hundred busy ones would keep a hundred times as much as one.
+        // The tail that is always kept scales with the group's own log. With a fixed size, a hundred groups would keep
+        // a hundred times as much as one.
         let full = self.configuration.checkpointBytes
         let little = min(min(max(group.replica.logBytes, full / 64), full) / 16, reach)
         var index = mark.index
@@ -339,13 +360,13 @@ package final class CheckpointWriter: CorePart {
         if self.mayTry(group) { self.table.requestCheckpoint(of: group, atMostEvery: self.snapshotPause(of: group)) }
     }
 
-    /// The disk did not take a snapshot, or did.
+    /// Notes an attempt at a snapshot, and counts the failures in a row.
     func snapshotTried(_ group: Group, isDurable: Bool) {
         group.bound.triedAt = self.now
         group.bound.failures = isDurable ? 0 : group.bound.failures + 1
     }
 
-    /// Of the state as it is, at no checkpoint.
+    /// Takes a snapshot of the state as it is now, without a checkpoint entry. No other replica can confirm it.
     func snapshotApplied(of group: Group) {
         guard self.mayTry(group), group.appliedIndex > group.replica.log.baseIndex else { return }
         group.bound.triedAt = self.now
@@ -353,9 +374,9 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.force()
     }
 
-    /// Files of snapshots before the one that the journal named last go, but for those that are on their way to a peer: a
-    /// transfer that began anew with each checkpoint might never end. They go when their transfers have ended, one way or
-    /// another. What came between such a one and the newest is nobody's.
+    /// Deletes the snapshot files before `index`, the snapshot that the journal named last. A file that is being sent
+    /// to a peer stays until its transfer ends, because a transfer that began anew with each checkpoint might never
+    /// finish. Files between that one and the newest are deleted.
     func removeObsoleteSnapshots(of group: Group, below index: LogIndex) {
         group.checkpoint.makeObsolete(below: index, keeping: group.wantedSnapshots)
         self.effects.obsoleteSnapshots.append((group.id, below: index, keeping: group.checkpoint.keptSnapshots))
@@ -366,7 +387,7 @@ package final class CheckpointWriter: CorePart {
         self.table.groups.compactMap { group in group.checkpoint.durable.map { (group.id, $0) } }
     }
 
-    /// The one place where that changes, but for a group's end.
+    /// Names the group's newest snapshot that counts. Only this and `groupClosed` change `namedSnapshots`.
     func name(_ mark: SnapshotMark, _ standing: SnapshotStanding, of group: Group) {
         group.checkpoint.name(mark, standing)
         self.namedSnapshotsVersion += 1
@@ -387,8 +408,9 @@ package final class CheckpointWriter: CorePart {
     }
 }
 
-/// A group whose replica has let go of the journal (`Replica+Detached`): it is read from, and takes no snapshot before the disk
-/// takes writes again. Its states are not compared meanwhile: one that is in doubt is made anew from the log, which is gone.
+/// Detached groups, whose replica has stopped writing the journal (`Replica+Detached`). Such a group serves reads, and
+/// takes no snapshot until the disk takes writes again. Its state is not compared meanwhile, because a state in doubt
+/// is rebuilt from the log, and that log is gone.
 extension CheckpointWriter {
     func superviseJournalling(of group: Group) {
         if group.replica.mayDetach, group.isSound, group.incoming == nil, group.healing == nil {
@@ -408,14 +430,15 @@ extension CheckpointWriter {
         self.considerAttaching(group, after: mark)
     }
 
-    /// A detached replica is taking a copy's spool, and so much is left that a snapshot would be outdated before it is written.
+    /// Whether a detached replica is applying a copy's spool, and has so much left that a snapshot would be outdated
+    /// before it is written.
     private func isDeepInSpool(_ group: Group) -> Bool {
         guard group.replica.isDetached, let copy = group.copying, copy.isInstalled else { return false }
         return copy.confirmedTerm == group.replica.term
             && copy.spool.unreadBytes > self.memory.maxLogBytes(of: group) / 8
     }
 
-    /// A snapshot that counts is durable.
+    /// Lets a detached replica write the journal again, now that the snapshot at `mark` counts and is durable.
     private func considerAttaching(_ group: Group, after mark: SnapshotMark) {
         guard group.replica.isDetached, self.disks.disk.isWell else { return }
         group.replica.attach(after: mark, into: &group.effects)
@@ -425,10 +448,10 @@ extension CheckpointWriter {
     }
 }
 
-/// A space's state at one instant, for somebody outside: that of a snapshot.
+/// Snapshots for callers outside the core that need a space's state at one instant.
 extension CheckpointWriter {
-    /// The newest snapshot that counts, if it holds the entry at `index`. Where there is none, and none is on its way, one is
-    /// asked for: to be called again and again.
+    /// The newest snapshot that counts, if it includes the entry at `index`. If there is none and none is under way,
+    /// one is requested. The caller polls until the snapshot is ready.
     package func snapshot(of id: GroupID, holding index: LogIndex) -> SnapshotOutlook {
         guard let group = self.table.wake(id) else { return .gone }
         if let mark = group.checkpoint.durable, mark.index >= index { return .ready(mark) }

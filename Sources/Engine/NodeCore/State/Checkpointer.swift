@@ -12,16 +12,16 @@ struct PendingSnapshot {
 
 /// Snapshots of a group's state: the one being taken, and the newest that is durable.
 struct Checkpointer {
-    /// Of the entry of a checkpoint that somebody outside waits for.
+    /// The payload that marks a checkpoint entry as one that a caller outside the core waits for.
     static let awaitedPayload: [UInt8] = [1]
 
-    /// Being serialised or written.
+    /// The snapshot that is being serialised or written.
     private(set) var running: SnapshotMark?
     private(set) var isSerialised = false
-    /// At no checkpoint of the log: nobody else has one there, to say that it is right.
+    /// The running snapshot is at no checkpoint entry, so no other replica has a digest that could confirm it.
     private(set) var isForced = false
     private(set) var blocksInFlight = 0
-    /// Durable here, oldest first, and not yet known to be what a majority has: they do not count so far.
+    /// The snapshots that are durable here but do not count yet, because no majority is known to agree. Oldest first.
     private(set) var pending: [PendingSnapshot] = []
     /// When the wait for a confirmation began: at the checkpoint of the first snapshot since `pending` was last empty.
     ///
@@ -32,28 +32,30 @@ struct Checkpointer {
     /// The newest snapshot that counts. Its file is on the disk, but this is set as soon as the journal's record that
     /// names it is queued. Until that record is on the disk too, a crash can restart from the snapshot at `namedIndex`.
     private(set) var durable: SnapshotMark?
-    /// Of `durable`, and of what the log has made of it since. Before the first snapshot the state is made of nothing else.
+    /// How far `durable` is trusted, and with it the state that was built on it. It starts as confirmed, because before
+    /// the first snapshot the state comes from the log alone.
     private(set) var standing = SnapshotStanding.confirmed
-    /// Of `durable`, where it names any.
+    /// The pages that `durable` names, if the state is paged.
     var pages: StoredPages?
     /// Bytes of `running` so far, and of `durable`.
     private(set) var runningSize = 0
     private(set) var durableSize = 0
-    /// Bytes of log applied since the last checkpoint entry, about as they lie in memory.
+    /// Bytes of log applied since the last checkpoint entry, roughly as much as they take in memory.
     private(set) var bytesSince = 0
-    /// `NodeCore.journalBytes` then.
+    /// The journal's byte count at the last checkpoint entry.
     var journalBytes = 0
-    /// A follower asked the leader for one.
+    /// When this node last asked for a checkpoint.
     var askedAt: Instant?
     private(set) var lastAt = Instant(nanoseconds: 0)
     private(set) var lastIndex: LogIndex = 0
-    /// It waits in the node's `CheckpointQueue`.
+    /// The group waits in the node's `CheckpointQueue`.
     var isQueued = false
-    /// The leader has proposed one that is not applied yet.
+    /// This node has proposed a checkpoint entry that is not applied yet.
     var isProposed = false
-    /// Somebody needs one now: a peer that could not read the newest file, or whose journal is long.
+    /// A checkpoint is needed now, for example by a peer that could not read the newest file, or whose journal is long.
     var isWanted = false
-    /// Somebody outside waits for the next one, who is told so by its entry; and for the one that runs.
+    /// Whether a caller outside the core waits for the next checkpoint, and for the running one. Followers learn of the
+    /// wait from the entry's `awaitedPayload`.
     var (isNextAwaited, isAwaited) = (false, false)
     /// A backup is about to pin the state, so a checkpoint that can wait does not begin before then.
     var reservedUntil = Instant(nanoseconds: 0)
@@ -113,7 +115,7 @@ struct Checkpointer {
     }
 
     mutating func blockWritten() {
-        // The last ones of a snapshot that failed come when the next may have begun.
+        // Reports on the last blocks of a failed snapshot can arrive after the next one has reset the count.
         self.blocksInFlight = max(0, self.blocksInFlight - 1)
     }
 

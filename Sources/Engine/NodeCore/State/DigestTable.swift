@@ -1,8 +1,8 @@
 package import Formats
 package import Replication
 
-/// What is known of the states at a group's last checkpoints: this replica's own digests, and what the others said.
-/// Bounded: the last `kept` of each node.
+/// The digests of a group's state at its last checkpoints: this replica's own, and those that the others reported. Only
+/// the last `kept` of each node are held.
 package struct DigestTable {
     package static let kept = 4
 
@@ -13,31 +13,32 @@ package struct DigestTable {
         package var said: StateDigest
     }
 
-    /// How a state at a checkpoint stands to the others'.
+    /// How one replica's state at a checkpoint compares with the others'.
     package enum Verdict: Equatable {
         /// Nobody differs, and no majority is known to agree.
         case open
         /// A majority came to this state.
         case confirmed
-        /// A majority came to another one.
+        /// A majority came to another state, which has this digest.
         case odd(Hash128)
         /// Someone differs, and there is no majority for either.
         case disputed
     }
 
-    /// In the order in which they were heard of.
+    /// The digests in the order in which they arrived.
     package private(set) var entries: [Entry] = []
 
     package subscript(member: MemberID, index: LogIndex) -> StateDigest? {
         self.entries.last { $0.member == member && $0.said.index == index }?.said
     }
 
-    /// Of the node's checkpoints the newest that are known, oldest first.
+    /// The member's digests that are still held, oldest first.
     package func all(of member: MemberID) -> [StateDigest] {
         self.entries.filter { $0.member == member }.map(\.said).sorted { $0.index < $1.index }
     }
 
-    /// The latest word of a member on a checkpoint counts.
+    /// Records a digest. It replaces the member's earlier digest of that checkpoint, and all digests of another member
+    /// on the same node.
     package mutating func note(_ said: StateDigest, of member: MemberID) {
         self.entries.removeAll {
             $0.member.node == member.node && ($0.member != member || $0.said.index == said.index)
@@ -55,7 +56,7 @@ package struct DigestTable {
         self.entries.removeAll { $0.member == member && $0.said.index > index }
     }
 
-    /// Whether those who spoke of a checkpoint differ.
+    /// Whether the replicas that have reported on the checkpoint differ.
     func isDisputed(at index: LogIndex) -> Bool {
         let said = self.entries.filter { $0.said.index == index }
         return said.contains { other in
@@ -64,13 +65,14 @@ package struct DigestTable {
         }
     }
 
-    /// Whether they differ, and none of them knows of a majority.
+    /// Whether the replicas differ at the checkpoint, and none of them knows of a majority.
     func awaitsMajority(at index: LogIndex) -> Bool {
         self.isDisputed(at: index)
             && !self.entries.contains { $0.said.index == index && $0.said.standing == .confirmed }
     }
 
-    /// What the voters, and whoever asks, said of the checkpoint at which `own` was made.
+    /// The digests of the voters and of `me` that can be compared with `own`. A digest of another entry or in another
+    /// format would differ even between correct replicas.
     private func comparable(to own: StateDigest, of me: MemberID, _ membership: Membership) -> [Entry] {
         self.entries.filter {
             $0.said.index == own.index && $0.said.entryHash == own.entryHash && $0.said.form == own.form
@@ -79,33 +81,35 @@ package struct DigestTable {
         }
     }
 
-    /// - Parameter own: what `me` has, or would have, there.
+    /// - Parameter own: the digest that `me` has at the checkpoint, or would have if it took a snapshot in.
     package func verdict(on own: StateDigest, of me: MemberID, _ membership: Membership) -> Verdict {
         var known = self.comparable(to: own, of: me, membership)
         known.removeAll { $0.member == me }
         known.append(Entry(member: me, said: own))
-        // 1. What a majority came to once is right for ever, whoever still remembers.
+        // 1. A digest that a majority has once confirmed stays right, even if only one replica remembers that.
         if let confirmed = known.first(where: { $0.said.standing == .confirmed }) {
             return confirmed.said.digest == own.digest ? .confirmed : .odd(confirmed.said.digest)
         }
-        // 2. Those count that came to their state themselves: a copy says again what another said.
+        // 2. Only replicas that computed their state themselves are witnesses. A copy merely repeats its source, so one
+        // wrong state could otherwise become a majority.
         let witnesses = known.filter { $0.said.standing > .copied }
         if let digest = self.majority(of: witnesses, membership) {
             return digest == own.digest ? .confirmed : .odd(digest)
         }
         guard known.contains(where: { $0.said.digest != own.digest }) else {
-            // 3. Copies count where every voter has the same: nobody is left who could differ.
+            // 3. Copies count if every voter has the same digest, because nobody is left who could differ.
             let isUnanimous = (membership.voters + membership.outgoing).allSatisfy { voter in
                 known.contains { $0.member == voter }
             }
             return isUnanimous ? .confirmed : .open
         }
-        // 4. Where there are copies only, the odd one is bad. The others are no better than what they are copies of.
+        // 4. If all states are copies, one that differs from the majority is bad. The majority is not confirmed by
+        // that, because copies are no better than their source.
         guard witnesses.isEmpty, let digest = self.majority(of: known, membership) else { return .disputed }
         return digest == own.digest ? .open : .odd(digest)
     }
 
-    /// What a majority of the voters said, of these.
+    /// The digest that a majority of the voters reported among `said`, if there is one.
     private func majority(of said: [Entry], _ membership: Membership) -> Hash128? {
         for candidate in said {
             let digest = candidate.said.digest

@@ -6,12 +6,12 @@ import Replication
 /// A replica's state is not what the others' is at a checkpoint, or may not be. It serves nothing meanwhile.
 struct Divergence {
     enum Stage: Equatable {
-        /// They differ, and no majority is known yet. The state is as it was, and nothing is done with it.
+        /// The replicas differ, and no majority is known yet. The state is kept, but not used.
         case waiting
         /// The state was dropped. The last snapshot that was confirmed is read back, and the log applied on from there
         /// as far as the checkpoint.
         case replaying
-        /// That is done, and what came of it waits for a verdict.
+        /// The replay has reached the checkpoint, and its digest waits for a verdict.
         case reproduced
         /// A snapshot of the leader's takes the state's place.
         case fetching
@@ -19,16 +19,16 @@ struct Divergence {
 
     var index: LogIndex
     var stage: Stage
-    /// Of the state that the others hold for wrong, or that is in doubt.
+    /// The digest of the state that the others hold to be wrong, or that is in doubt.
     var doubted: Hash128
-    /// What a majority has there, once that is known.
+    /// The majority's digest at the checkpoint, once it is known.
     var expected: Hash128?
     var began: Instant
     /// The state was discarded, to be rebuilt.
     var isStateDiscarded = false
     var isBooked = false
-    /// The state is to be dropped when the reading that is under way is over.
+    /// The state is to be dropped as soon as the snapshot that is being loaded has been read.
     var isDropDue = false
-    /// It was said that a person is needed.
+    /// It has been reported that an operator must step in.
     var isStuck = false
 }

@@ -3,24 +3,24 @@ import Formats
 import PageStore
 import Replication
 
-/// What a group does about entries of its log that are missing. The replica fills them (`Replica+Holes`); here are the
-/// snapshots that cover what peers have compacted, and the account.
+/// The progress of the repair of a log with missing entries. The replica itself fills the holes (`Replica+Holes`). This
+/// type tracks the requests for snapshots, which cover entries that peers have compacted, and what has been reported.
 struct HoleRepair {
     let began: Instant
-    /// The incident is booked: not at the start itself, which has no wall clock yet.
+    /// Whether the incident is booked. That cannot happen during the start, which has no wall clock yet.
     var isBooked = false
-    /// Filled, since it was last told.
+    /// The entries and bytes that were filled since the last report, at `toldAt`.
     var filled = 0
     var bytes = 0
     var toldAt: Instant
     /// When a snapshot was asked for last, and how often.
     var snapshotAsked: Instant?
     var snapshotsAsked = 0
-    /// It was said that nobody has them.
+    /// It has been reported that no peer has the missing entries.
     var isHopeless = false
-    /// Leads, and gets nothing: the first hole, and since when.
+    /// While this replica leads and its repair makes no progress: the first hole, and since when it has been first.
     var stalled: (at: LogIndex, since: Instant)?
-    /// After so long it lets others lead.
+    /// How long a stalled leader waits before it resigns.
     var endurance = shortestEndurance
 
     static let shortestEndurance = Nanoseconds.seconds(10)
@@ -29,9 +29,9 @@ struct HoleRepair {
 
 /// Follows the repair of logs that miss entries.
 final class HoleFiller: CorePart {
-    /// A peer's snapshot is asked for again after so long.
+    /// A request for a peer's snapshot is repeated after this long.
     private static let patience = Nanoseconds.seconds(1)
-    /// After so long it is told that nobody has what is missing.
+    /// After this long, a fruitless repair is reported as unrecoverable. Progress is reported at the same interval.
     private static let hope = Nanoseconds.seconds(10)
 
     private let book: IncidentBook
@@ -41,14 +41,14 @@ final class HoleFiller: CorePart {
         super.init(table)
     }
 
-    /// At the start: what the journal does not have.
+    /// Begins a repair at startup, if the journal lacks entries of the group's log.
     func beginHoleRepair(of group: Group) {
         guard let holes = group.replica.log.holeSpan else { return }
         group.holes = HoleRepair(began: self.now, toldAt: self.now)
         self.effects.events.append(.holesFound(group.id, holes))
     }
 
-    /// After each turn.
+    /// Books the repair's progress after each turn. The group must have a repair under way.
     func followHoleRepair(of group: Group) {
         if !group.holes!.isBooked {
             group.holes!.isBooked = true
@@ -97,8 +97,9 @@ final class HoleFiller: CorePart {
         {
             group.holes!.snapshotAsked = self.now
             group.holes!.snapshotsAsked += 1
-            // The leader sends its own, whatever this log has. Who leads itself, or has no leader, or one that recovers too,
-            // borrows one of this very log.
+            // The leader is asked first, because its snapshot is taken whatever this log holds. A replica that leads or
+            // has no leader borrows a snapshot of this very log from a peer. Every third request goes to that peer too,
+            // in case the leader is itself recovering.
             var from = wanted.from
             if let leader = group.replica.leader, leader != self.configuration.me, repair.snapshotsAsked % 3 != 2 {
                 from = leader
@@ -114,8 +115,9 @@ final class HoleFiller: CorePart {
         self.effects.events.append(.holesUnrecoverable(group.id, holes))
     }
 
-    /// See `Replica.resign`. Each time in vain it takes twice as long until the next: an election costs a term and some
-    /// messages, and one that could lead may come within reach at any time.
+    /// Makes a leader resign if it cannot fill its holes (see `Replica.resign`). The wait doubles after each futile
+    /// attempt, because an election costs a term and some messages. The attempts never cease, because a node that could
+    /// lead may come within reach at any time.
     private func considerResigning(of group: Group) {
         guard group.replica.isRecovering, group.replica.isFillingFruitless, let holes = group.replica.log.holeSpan
         else {

@@ -4,24 +4,25 @@ import Replication
 /// What a group does about a log that grows because nothing can go from it: no snapshot can be written, or none is confirmed
 /// (docs/decisions/0016-bounded-log.md).
 struct LogBound {
-    /// Since when clients' writes are refused, and since when no entry is taken in.
+    /// Since when clients' writes are refused (`closedAt`), and since when no entry is accepted at all (`fullAt`).
     var closedAt: Instant?
     var fullAt: Instant?
-    /// Snapshots in a row that the disk did not take, and when it last refused one, or one was begun.
+    /// How many snapshots in a row the disk has refused, and when the last attempt began or ended.
     var failures = 0
     var triedAt: Instant?
     /// When the peers were last told that this leader refuses writes.
     var toldAt: Instant?
-    /// The leader said so: until then it is believed.
+    /// Until when the leader's announcement that it refuses writes is believed.
     var refusedUntil: Instant?
     /// Since when this node has refused writes, for its own log or for the leader's.
     var refusingSince: Instant?
-    /// The same of disks (`DiskWatch`), and since when this leader has found none.
+    /// Until when the leader's announcement that it lacks disks is believed (`DiskWatch`), and since when this node, as
+    /// the leader, has lacked them.
     var lacksDisksUntil: Instant?
     var lacksDisksSince: Instant?
     /// The log is long, and this node fails to shorten it. Another leader might succeed.
     var isStuck = false
-    /// It is longer than usual, for a peer of release 0.9.0 that is catching up.
+    /// The log is longer than usual, for a peer of release 0.9.0 that is catching up.
     var keepsLogForOldPeers = false
 
     func isRefusedByLeader(now: Instant) -> Bool { self.refusedUntil.map { now < $0 } ?? false }
@@ -32,7 +33,8 @@ struct LogBound {
     }
 }
 
-/// Keeps each log within its limit.
+/// Keeps each log within its limit. The spaces' logs share `NodeConfiguration.maxLogBytes`. Without a limit, all
+/// replicas would run out of memory together when snapshots fail, since they hold the same log.
 ///
 /// | log in memory | what happens |
 /// |---|---|
@@ -41,9 +43,9 @@ struct LogBound {
 /// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
 /// | the limit | nothing is taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
 ///
-/// What is between the last two is for writes that were under way. All of it ends by itself as soon as a snapshot is durable.
+/// The last eighth is for writes that were already under way. All these measures end once a snapshot shortens the log.
 final class LogLimit: CorePart {
-    /// So long a log that is closed, or full, waits for what the others may still say or send.
+    /// How long a nearly full log waits for the others' digests or checkpoints before this replica acts alone.
     private static let patience = Nanoseconds.seconds(2)
 
     private let disks: DiskWatch
@@ -57,7 +59,7 @@ final class LogLimit: CorePart {
         super.init(table)
     }
 
-    /// Whether a write would find no room: here, or at the leader.
+    /// Whether a write would find no room in the log, here or at the leader.
     func refusesWrites(_ group: Entrance) -> Bool { group.bound.refusesWrites(now: self.now) }
 
     func superviseLog(of group: Group) {
@@ -68,7 +70,8 @@ final class LogLimit: CorePart {
         }
         let bytes = group.replica.logBytes
         let limit = self.memory.maxLogBytes(of: group)
-        // A closed log has to take a new leader's first entry, or nobody reads: also when others have gone on to their floors.
+        // The replica accepts a quarter more than its share. A closed log must still take a new leader's first entry,
+        // or no read could be served, even after other groups have grown and reduced this group's share.
         group.replica.share(log: limit + limit / 4)
         self.pressOnWriters(of: group, fullness: Double(bytes) / Double(limit))
         let isClosed = bytes >= limit - limit / 8
@@ -85,7 +88,7 @@ final class LogLimit: CorePart {
             self.considerTryingAgain(group)
             return
         }
-        // What counts is usually what a majority came to. A log that is about to be full cannot wait for that.
+        // A snapshot usually counts only when a majority agrees. A log that is about to be full cannot wait for that.
         if let pending = group.checkpoint.pending.last, self.now - pending.began >= Self.patience,
             group.divergence == nil
         {
@@ -105,16 +108,18 @@ final class LogLimit: CorePart {
         group.brake.press(mayPress ? max(ofLog, group.lent.pressure) : 0, now: self.now)
     }
 
-    /// A disk did not take a snapshot, and there is room yet. The next checkpoint comes only with news: without this a quiet
-    /// group's log, and the segments of the journal that hold it, would stay for an hour. All replicas take one then; where
-    /// one disk never takes any they do so once a checkpoint's interval, as if somebody wrote. A disk that is known to be
-    /// sick is waited for.
+    /// Asks for another checkpoint after the disk has refused a snapshot, while the log still has room.
+    ///
+    /// Checkpoints normally follow new writes. Without this request, a quiet group's log and the journal segments that
+    /// hold it would stay for an hour. All replicas take the checkpoint, so a disk that refuses every snapshot costs
+    /// the others one per checkpoint interval. Nothing is requested while the disk is known to be sick.
     private func considerTryingAgain(_ group: Group) {
         guard group.bound.failures > 0, self.disks.disk.isWell else { return }
         self.checkpoints.askForSnapshot(of: group)
     }
 
-    /// Of what is applied, as the log has no room for a checkpoint.
+    /// Takes a snapshot of the applied state, because the full log has no room for a checkpoint entry. A state in doubt
+    /// is excluded: its rebuild needs the log that the snapshot would replace.
     private func snapshotAnywhere(_ group: Group) {
         guard group.divergence == nil, group.checkpoint.pending.isEmpty else { return }
         self.checkpoints.snapshotApplied(of: group)

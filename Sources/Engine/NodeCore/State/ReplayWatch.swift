@@ -13,7 +13,7 @@ struct ReplayWatch {
 
     private var hasCaughtUp = false
     private var busySince: Instant?
-    /// Another replica should lead, if one is ready.
+    /// The replay has lasted so long that another replica should lead, if one is ready.
     private(set) var isLong = false
 
     mutating func begin() { self.hasCaughtUp = false }

@@ -8,28 +8,30 @@ struct TailKeeping {
     var after: LogIndex
     var entries: Int
     var file: KeptTail
-    /// When the disk refused it: it is asked again.
+    /// When the disk last refused the file. The write is repeated after a pause.
     var failedAt: Instant?
 }
 
-/// Going back, where a leader may acknowledge what others lack (`Strategy.fateOfTail`). Whoever has what the next leader lacks
+/// Rolls a replica back, under strategies whose leader may acknowledge entries that others lack
+/// (`Strategy.fateOfTail`). A replica that has entries which the next leader lacks
 ///
-/// 1. writes it to a file of its own, which is synced;
-/// 2. cuts it off its log;
-/// 3. makes its state anew, from its last snapshot, which never holds any of it, and the log;
+/// 1. writes them to a file of their own, and syncs it;
+/// 2. cuts them off its log;
+/// 3. rebuilds its state from the log and its last snapshot, which never includes such entries;
 /// 4. only then acknowledges what the leader sends.
 ///
-/// A crash anywhere begins with 1 again.
+/// After a crash at any point, the replica begins again with step 1.
 ///
-/// **Streams** of commands go on from what the state has seen. Of a stream the newest commands may be cut off, though they were
-/// answered; what followed them would be a gap for ever:
+/// **Streams** of commands continue from the last command that the state has seen. A stream's newest commands may be
+/// cut off although they were answered, and would leave a gap that is never filled:
 ///
 /// 1. Node 3's command 57 is acknowledged by A, and lost with it. B has seen 56.
 /// 2. Node 3 sends 58, and B waits for 57 without end.
 ///
-/// So the first entry of a leader's term ends all streams, and each goes on as the next one of its node, empty. A node that
-/// applies that entry knows what of its commands took effect: the others go out anew, each once, and those that it had answered
-/// are lost. It tells the catalog where the answers ended (`TailLedger.StreamEnd`), so that no replay repeats what went out anew.
+/// So the first entry of a leader's term ends all streams, and each node begins a new, empty one. A node that applies
+/// that entry knows which of its commands took effect. Of the rest, it sends the unanswered ones again, once each, and
+/// the answered ones are lost. It tells the catalog where the answers ended (`TailLedger.StreamEnd`), so that a replay
+/// does not repeat the commands that were sent again.
 package final class Rewinder: CorePart {
     private static let pauseBeforeKeeping = Nanoseconds.milliseconds(200)
 
@@ -57,7 +59,8 @@ package final class Rewinder: CorePart {
             .keepTail(group.id, after: index, name: name, Quarantine.encode(group.id, entries)))
     }
 
-    /// The file is durable, or the disk refused it.
+    /// Takes the outcome of writing the tail's file. The log is cut only if the file is durable, because it may then be
+    /// the only copy of acknowledged writes.
     package func tailKept(_ id: GroupID, after index: LogIndex, isDurable: Bool) {
         guard let group = self.table.wake(id), let tail = group.tail, tail.after == index else { return }
         guard isDurable else {
@@ -66,7 +69,8 @@ package final class Rewinder: CorePart {
         }
         group.tail = nil
         guard group.replica.part(after: index, now: self.now, into: &group.effects) else {
-            // The group has moved on, and may have them all the same.
+            // The group has moved on, so nothing was cut, and the entries may survive after all. The file is deleted,
+            // unless an earlier cut has kept it under the same name.
             if !self.tails.keptTails.contains(tail.file.name) {
                 self.effects.snapshots.append(.dropTail(name: tail.file.name))
             }
@@ -79,7 +83,7 @@ package final class Rewinder: CorePart {
     }
 
     func superviseTail(of group: Group) {
-        // What waited for nothing but to be agreed.
+        // A confirmed snapshot may be waiting only for `agreedIndex` to reach it, so it is judged again.
         if !group.checkpoint.pending.isEmpty, group.replica.strategy.fateOfTail == .quarantined {
             self.judge.compare(group)
         }
@@ -93,7 +97,7 @@ package final class Rewinder: CorePart {
         }
     }
 
-    /// Nothing after `index` ever was.
+    /// Undoes all effects of the entries after `index`. If any of them was applied, the state is rebuilt.
     private func goBack(_ group: Group, to index: LogIndex) {
         self.tails.noteRollback(of: group)
         group.noticedIndex = min(group.noticedIndex, index)
@@ -127,12 +131,12 @@ package final class Rewinder: CorePart {
 }
 
 extension OriginStream {
-    /// Streams of one run of a node: its number is in the upper part, where they may break off by the group's strategy or its next
-    /// one.
+    /// How many low bits of a stream's run number count the streams within one run of a node. The node's own run number
+    /// is shifted above them if streams can break off, under the group's present or next strategy.
     private static let streamBits: UInt64 = 24
 
     static func firstRun(of run: Run, mayBreak: Bool) -> Run { mayBreak ? run << Self.streamBits : run }
 
-    /// Whose stream it is.
+    /// The run of the node to which a stream's run number belongs.
     static func nodeRun(_ run: Run) -> Run { run >> Self.streamBits == 0 ? run : run >> Self.streamBits }
 }

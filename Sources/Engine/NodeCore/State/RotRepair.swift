@@ -2,19 +2,20 @@ import Catalog
 import Formats
 import Replication
 
-/// Rot that the scrubber finds while the node runs, and what is done about it. All that is at rest is in memory too, or at
-/// the peers: so nothing is lost by it now, and something would be with the next start.
+/// The repair of damage that the scrubber finds while the node runs. Everything on the disk is also in memory or at the
+/// peers, so the damage loses nothing now, but would at the next start.
 ///
 /// - A snapshot is rebuilt (`snapshotRotten`).
 /// - A small file is written anew.
-/// - Of a segment of the journal nothing is written over: what it holds is made superfluous.
+/// - A segment of the journal is never overwritten. Instead, its contents are made superfluous:
 ///   1. A new segment is begun. Its table repeats every group's term and vote, newest snapshot and end.
 ///   2. Entries above the snapshots that the bad batches held are written again, as repairs, a stretch at a time.
-///   3. The groups' leaders are asked for a checkpoint: when it is done here the journal uses the segment's file again.
-///   It counts as repaired when all that it held is durable elsewhere: by 1 and 2, or by 1 and 3, whichever is sooner.
+///   3. The groups' leaders are asked for a checkpoint. When that is done here, the journal reuses the segment's file.
 ///
-/// Where both copies of a batch's headers are bad it is not known what the batch held. Then there is nothing to write again,
-/// and 3 alone helps. Were the entries written again:
+///   The segment counts as repaired when all that it held is durable elsewhere: by steps 1 and 2, or by 1 and 3.
+///
+/// If both copies of a batch's headers are bad, its contents are unknown. Nothing is written again then, and only step
+/// 3 helps. Writing the entries again could go wrong like this:
 ///
 ///   a. Entries 51 to 60 are of term 1. A leader of term 2 replaces 51 and 52: one batch has the truncation and both.
 ///   b. That batch rots. 51 and 52, as they are in memory, are written again as repairs.
@@ -25,29 +26,31 @@ struct RotRepair {
     struct Segment {
         let file: UInt32
         let generation: UInt64
-        /// Still to be written, or to be covered by a snapshot.
+        /// The entries that are still to be written again, or to be covered by a snapshot.
         var pending: [JournalRot.Range]
-        /// What a bad batch may have held that does not say what: to be covered by a snapshot, and by nothing else.
+        /// The entries that a batch with unreadable headers may have held. Only a snapshot may cover them.
         var hidden: [JournalRot.Range]
-        /// Has something in this turn's batch of the journal; then the ticket of that.
+        /// Whether this turn's batch of the journal has part of the repair. `ticket` then names that batch until it is
+        /// durable.
         var isInBatch = false
         var ticket: UInt64?
         /// A later segment is durable that begins with a table.
         var isBegun = false
         var bytes = 0
         var entries = 0
-        /// When the leaders were asked for checkpoints last, and how long they have from then.
+        /// When the leaders were last asked for checkpoints, and how long to wait before asking again.
         var asked: Instant
         var pause = Nanoseconds.seconds(5)
     }
 
-    /// Known to be bad: what is found there again is no news. The journal will use the files again.
+    /// The blocks that are known to be bad, so that a later pass of the scrubber does not report them again. They stay
+    /// bad until the journal reuses their file.
     var known: [(file: UInt32, generation: UInt64, block: Int)] = []
     var segments: [Segment] = []
-    /// Being written anew.
+    /// The small files that are being written anew.
     var files: [NodeFile] = []
     var peerRunsVersion: UInt64?
-    /// Refused by the disk: tried again at this instant.
+    /// The files whose rewrite the disk has refused, each with the time of its next attempt.
     var refused: [(file: NodeFile, again: Instant)] = []
     static let maxKnown = 1024
 }

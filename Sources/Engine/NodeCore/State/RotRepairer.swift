@@ -7,7 +7,7 @@ package final class RotRepairer: CorePart {
     /// Bytes of log that are written again in one turn.
     private static let stretch = 1 << 20
     private static let patience = Nanoseconds.seconds(5)
-    /// Between two questions for checkpoints, where none comes that helps.
+    /// The longest pause between two requests for checkpoints, while none repairs the segment.
     private static let longestPause = Nanoseconds.seconds(60)
 
     private let book: IncidentBook
@@ -21,7 +21,9 @@ package final class RotRepairer: CorePart {
         super.init(table)
     }
 
-    /// The scrubber found something bad. `window`: since when it may have been so; 0 where that is not known.
+    /// Begins to repair what the scrubber has found.
+    ///
+    /// - Parameter window: for how long the damage may have existed, or 0 if that is unknown.
     package func rotten(_ rot: Rot, window: Nanoseconds) {
         switch rot {
         case .snapshot(let id, let index, let reason):
@@ -43,13 +45,13 @@ package final class RotRepairer: CorePart {
         switch file {
         case .identityA, .identityB, .seedA, .seedB: self.effects.rewrites.append(file)
         case .peerRunsA, .peerRunsB:
-            // Both are replaced, by what is known now.
+            // Both files are replaced with what is known now.
             self.rot.peerRunsVersion = self.proof.rewriteRuns()
         case .incidentsA, .incidentsB: break  // `saveIncidents` sees to it.
         }
     }
 
-    /// A file of `effects.rewrites` is durable again; `bytes` nil: the disk refused.
+    /// Takes the outcome of a write in `effects.rewrites`. `bytes` is nil if the disk refused it.
     package func fileRewritten(_ file: NodeFile, bytes: Int?) {
         guard let at = self.rot.files.firstIndex(of: file) else { return }
         guard let bytes else {
@@ -92,13 +94,14 @@ package final class RotRepairer: CorePart {
         self.askForCheckpoints(of: self.table.groups)
     }
 
-    /// The damaged segment goes when snapshots cover it. Who has no state takes none.
+    /// Asks for the snapshots that will cover a damaged segment. A group without a state cannot take one.
     private func askForCheckpoints(of groups: [Group]) {
         for group in groups where group.hasState { self.table.requestCheckpoint(of: group) }
     }
 
-    /// Once a turn, behind what the groups write to the journal in it: what stands in memory is then what the journal says
-    /// up to here, and an entry that is written again continues the one before it there too.
+    /// Advances the repair of damaged segments. It must run once a turn, after the groups have added their records to
+    /// the journal's batch. The log in memory then equals the journal's, so an entry that is written again follows its
+    /// predecessor in the journal too.
     func rewriteRot() {
         self.settlePeerRuns()
         guard !self.rot.segments.isEmpty else { return }
@@ -127,13 +130,15 @@ package final class RotRepairer: CorePart {
         }
     }
 
-    /// What a snapshot covers that the journal durably names is not needed any more, and of what was cut off since there is
-    /// nothing to be kept: the record of the cut is in a later batch, or the ends that later batches name tell it.
+    /// Removes the entries that need no repair: those under a snapshot that the journal durably names, and those that
+    /// were truncated since. A truncation is known from its record in a later batch, or from the log ends that later
+    /// batches name.
     private func dropCovered(_ segment: inout RotRepair.Segment) {
         func drop(_ ranges: inout [JournalRot.Range]) {
             for at in ranges.indices {
                 guard let group = self.table.wake(ranges[at].group) else {
-                    // Of a dropped group nothing is needed. Another is yet to be opened.
+                    // A dropped group needs none of its entries. Any other group is yet to be opened, and keeps its
+                    // range.
                     if self.table.recovered[ranges[at].group]?.isDropped ?? false { ranges[at].last = 0 }
                     continue
                 }
@@ -146,7 +151,8 @@ package final class RotRepairer: CorePart {
         drop(&segment.hidden)
     }
 
-    /// As much as one batch takes. What is not in memory waits for a snapshot that covers it.
+    /// Writes about `stretch` bytes of the pending entries again. Entries that are not in memory wait for a snapshot
+    /// that covers them.
     private func rewriteStretch(of segment: inout RotRepair.Segment) {
         var bytes = 0
         for at in segment.pending.indices {

@@ -8,53 +8,57 @@ struct SnapshotHealing {
     enum Stage {
         /// The file is made anew: what is bad in it comes from peers that have the same snapshot.
         case rebuilding
-        /// Nobody has that snapshot: another one takes its place.
+        /// No peer has that snapshot, so another snapshot takes its place.
         case replacing
     }
 
-    /// Of the bad file.
+    /// The mark of the bad file.
     var mark: SnapshotMark
-    /// There is nothing to serve from until this is over. Else the state is in memory, and only its file is bad.
+    /// True if the group has no state to serve from until the healing ends. False if the state is in memory, and only
+    /// its file is bad.
     var lacksState: Bool
-    /// Else the file is none to be loaded, as its state is not what a majority has: `Divergence` tells of that.
+    /// True if the file is damaged. False if it is intact, but its state is not the majority's (see `Divergence`).
     var isOfRot = true
     let began: Instant
     var stage: Stage
-    /// Frames of the old file are taken where they check; not so once they checked and did not make a snapshot.
+    /// Whether frames of the old file are reused if their checksums match. This is turned off once such frames have
+    /// failed to make a valid snapshot.
     var usesOld = true
-    /// Where the frame begins that is wanted, and the next byte of it.
+    /// Where the wanted frame begins in the file, and the offset of the next byte to fetch.
     var frame: UInt64 = 0
     var offset: UInt64 = 0
-    /// Who was asked for it, and when; nil while the disk works on an answer, or nobody is there to be asked.
+    /// The peer that was last asked for the frame, and when. Nil if there is no peer to ask.
     var asked: (member: MemberID, at: Instant)?
-    /// The disk has an answer to take in.
+    /// The disk is working on the file, so no peer is asked meanwhile.
     var isWithDisk = false
-    /// Do not have that frame.
+    /// The peers that cannot supply the wanted frame.
     var refused: [MemberID] = []
-    /// When the leader was asked for a replacement last, and when that stage began.
+    /// When a replacement was last requested, and when the present stage began.
     var leaderAsked: Instant?
     var stageBegan: Instant
-    /// The scrubber found it, and counts it.
+    /// The scrubber found the damage, so the repair enters the scrubber's counts.
     var isScrubbed = false
     /// Every peer within reach was asked, and none has what is bad here.
     var hasNoSource = false
-    /// It was said that nobody can help.
+    /// It has been reported that no peer can help.
     var isHopeless = false
 }
 
-/// Healing of snapshots. No wrong byte is ever loaded: a file is read back only if all its checksums are right and its
-/// mark is the one that the journal names. What is bad is first fetched from any peer with the same snapshot, as equal
-/// states give equal files; where nobody has it, the whole is replaced by a newer one of the leader's. Pages that a file names
-/// count as its end. A state that rests on bad ones serves on with the others, until a replacement is there.
+/// Repairs or replaces bad snapshot files.
 ///
-/// A group without a state votes as ever, by its log, which is intact: who was promised what does not depend on what is
-/// applied. It lets others stand first (`Replica.isReluctant`); where it wins all the same, as its log may be the best,
-/// it commits what stands there, confirms reads for others, and hands over. So a state that is lost never stops an
-/// election, and nobody is served from it.
+/// No wrong byte is ever loaded: a file is read back only if all its checksums are right and its mark is the one that
+/// the journal names. Bad parts are first fetched from any peer with the same snapshot, since equal states give equal
+/// files. If no peer has it, a newer snapshot of the leader's replaces the whole file. The pages that a file names are
+/// treated as its last part. A state with bad pages goes on serving from its good ones until a replacement has arrived.
+///
+/// A replica without a state still votes, because votes depend on its log, which is intact. It lets others stand first
+/// (`Replica.isReluctant`). If it wins all the same, as its log may be the best, it commits that log, confirms reads
+/// for others, and hands over. So a lost state never stops an election, and no client is served from it.
 package final class SnapshotHealer: CorePart {
-    /// An answer that stays away for so long is not waited for.
+    /// A peer that is silent for this long is asked again, or passed over.
     private static let patience = Nanoseconds.seconds(1)
-    /// After so long without a replacement the peers are asked for blocks again: one may be back that has them.
+    /// After this long without a replacement, the peers are asked for blocks again, since one that has them may be
+    /// back.
     private static let roundOfStage = Nanoseconds.seconds(5)
 
     private let book: IncidentBook
@@ -68,7 +72,7 @@ package final class SnapshotHealer: CorePart {
 
     // MARK: Beginnings
 
-    /// A file could not be read back, whole or in part, by the reading with this number.
+    /// The load with this number could not read its file, in whole or in part.
     package func snapshotUnreadable(_ id: GroupID, number: UInt64, reason: String) {
         guard let group = self.table.wake(id), let incoming = group.incoming, incoming.loadNumber == number,
             incoming.machine != nil
@@ -76,12 +80,12 @@ package final class SnapshotHealer: CorePart {
         let index = incoming.mark.index
         group.incoming = nil
         if incoming.from != self.configuration.me {
-            // Received and checked a moment ago. The leader sends it again.
+            // The file has just come from a peer, so it needs no healing. The peer is told to send it again.
             self.effects.events.append(.snapshotDamaged(id, index, reason))
             return self.loader.reply(.damaged, to: incoming.from, group: id, index: index, nextOffset: 0)
         }
         if group.healing != nil {
-            // Rebuilt, and still no state: its frames check, and are not what they should be. Or:
+            // Either the rebuilt file has frames with valid checksums but wrong contents, or this has happened:
             //
             // 1. The file is bad, and being rebuilt beside a state that is served from.
             // 2. The log is cut, and that state dropped: the file is wanted now. The empty state must not be taken for it.
@@ -91,7 +95,7 @@ package final class SnapshotHealer: CorePart {
         self.beginHealing(group, incoming.mark, lacksState: true, reason: reason)
     }
 
-    /// The scrubber found a finished file bad, and counts it.
+    /// The scrubber has found a finished file bad. The damage enters the scrubber's counts.
     func snapshotScrubbed(_ id: GroupID, index: LogIndex, reason: String) {
         guard let group = self.table.wake(id), group.healing == nil else { return }
         self.snapshotRotten(id, index: index, reason: reason)
@@ -118,7 +122,7 @@ package final class SnapshotHealer: CorePart {
         self.beginStage(.rebuilding, of: group)
     }
 
-    /// There is no state, and none on this disk to make it from.
+    /// Asks for the leader's snapshot, because the group has no state and this disk has none to rebuild it from.
     func beginReplacing(_ group: Group, _ mark: SnapshotMark) {
         group.healing = SnapshotHealing(
             mark: mark, lacksState: true, isOfRot: false, began: self.now, stage: .replacing, stageBegan: self.now)
@@ -145,7 +149,7 @@ package final class SnapshotHealer: CorePart {
         }
     }
 
-    /// Once more, without the old file's frames; where that was tried too, by a replacement.
+    /// Rebuilds the file once more, without the old file's frames. If that was tried too, asks for a replacement.
     private func startAgain(_ group: Group) {
         guard let healing = group.healing else { return }
         group.healing!.usesOld = false
@@ -163,7 +167,7 @@ package final class SnapshotHealer: CorePart {
         if frame > healing.frame {
             group.healing!.refused = []
         } else if offset <= healing.offset, let asked = healing.asked {
-            // What it gave does not check: its own file is bad there.
+            // The rebuild has not advanced, so the peer's bytes failed their checksum: its own file is bad there too.
             group.healing!.refused.append(asked.member)
         }
         group.healing!.frame = frame
@@ -180,7 +184,8 @@ package final class SnapshotHealer: CorePart {
             let hasAsked = self.roster.peers.contains { healing.refused.contains($0.member) }
             guard hasAsked || self.roster.peers.isEmpty else { return }
             group.healing!.hasNoSource = true
-            // Nobody has it. Of the old file some frames may have checked that are of another snapshot.
+            // No peer can supply the frame. The old file may have had valid frames of another snapshot, so the next
+            // attempt does without them.
             return hasAsked ? self.startAgain(group) : self.beginStage(.replacing, of: group)
         }
         if member != healing.asked?.member { group.healing!.offset = healing.frame }
@@ -216,7 +221,8 @@ package final class SnapshotHealer: CorePart {
             healing.isOfRot ? .rot : .diverged, bytes: bytes,
             action: "snapshot of \(id) at \(index): \(bytes) bytes fetched")
         self.effects.events.append(.snapshotRepaired(id, index, bytes: bytes))
-        // The snapshot has them all, and elsewhere than the state looks for them.
+        // Nothing had to be fetched, so the snapshot has all pages intact, but not where the state looks for them. The
+        // state is therefore loaded again from the snapshot.
         if !healing.lacksState, bytes == 0, group.hasBadPages, group.divergence == nil {
             self.giveUpState(of: group, for: healing.mark)
         }
@@ -242,7 +248,7 @@ package final class SnapshotHealer: CorePart {
         guard let healing = group.healing, healing.stage == .replacing else { return }
         group.healing!.leaderAsked = self.now
         if self.wantsReplacement(group) {
-            // A snapshot before the base of our log would leave a gap: what lies between is gone here.
+            // A snapshot older than the base of this log would leave a gap, because the entries in between are gone.
             let least = healing.lacksState ? group.replica.log.baseIndex : group.checkpoint.durable?.index ?? 0
             if let leader = group.replica.leader, leader != self.configuration.me {
                 self.effects.messages.append((leader.node, .snapshotWanted(group: group.id, atLeast: least)))
@@ -252,20 +258,22 @@ package final class SnapshotHealer: CorePart {
         }
     }
 
-    /// No checkpoint of its own state would help.
+    /// Whether the group needs a peer's snapshot, because a checkpoint of its own state would not help.
     func wantsReplacement(_ group: Group) -> Bool {
         guard let healing = group.healing else { return false }
         return healing.lacksState || healing.stage == .replacing && group.hasBadPages
     }
 
-    /// A snapshot is on the disk, with all its pages, that takes the place of a state with bad ones, and may be older. Not before:
+    /// Gives up a state with bad pages for the snapshot at `mark`, which may be older. That snapshot must already be on
+    /// the disk with all its pages. Giving up the state earlier could go wrong like this:
     ///
     /// 1. One page is bad on all nodes. A follower gives its state up with the first piece of the leader's snapshot.
     /// 2. That page never comes, and the follower serves nothing any more.
     func giveUpState(of group: Group, for mark: SnapshotMark) {
         group.healing!.lacksState = true
         self.checkpoints.abandonCheckpoint(of: group)
-        // That one's file is the one that has come.
+        // A pending snapshot at this index shares its file with the one that has arrived. It is forgotten first, so
+        // that the next line does not delete that file.
         group.checkpoint.dropPending { $0 == mark.index }
         self.checkpoints.dropPendingSnapshots(of: group, after: 0)
     }
@@ -288,7 +296,7 @@ package final class SnapshotHealer: CorePart {
             guard !healing.isWithDisk else { return }
             if let asked = healing.asked {
                 guard self.roster.silence(of: asked.member.node, since: asked.at) >= Self.patience else { return }
-                // Another, where there is one; else the same again.
+                // Ask another peer if there is one, and otherwise the same peer again.
                 let others = self.roster.peers.filter {
                     $0.isConnected && $0.member != asked.member && !healing.refused.contains($0.member)
                 }
@@ -312,7 +320,7 @@ package final class SnapshotHealer: CorePart {
 
     // MARK: The end
 
-    /// A state was taken in: this one's, or the leader's in its place.
+    /// Ends the healing, because a state was loaded: from the repaired file, or from a snapshot that replaces it.
     func healed(_ group: Group, by mark: SnapshotMark) {
         guard let healing = group.healing else { return }
         if mark.index != healing.mark.index, healing.isOfRot {
@@ -322,11 +330,11 @@ package final class SnapshotHealer: CorePart {
         self.finishHealing(of: group)
     }
 
-    /// A newer snapshot of our own state is durable: the bad one is not needed any more.
+    /// A newer snapshot of this replica's own state counts, so the bad file is no longer needed.
     func healedByCheckpoint(_ group: Group, at index: LogIndex) {
         guard let healing = group.healing, !healing.lacksState, index > healing.mark.index else { return }
         guard !group.hasBadPages else {
-            // It has taken them over, as they have not changed.
+            // The new snapshot has inherited the bad pages, since they have not changed. It is now the one to repair.
             group.healing!.mark = group.checkpoint.durable!
             group.healing!.usesOld = true
             return self.beginStage(.rebuilding, of: group)

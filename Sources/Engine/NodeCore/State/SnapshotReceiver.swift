@@ -11,8 +11,8 @@ package struct SnapshotUnreadable: Error {
     package var reason: String
 }
 
-/// Snapshots from a peer: the replica stages the pieces in a file, reads the state back block by block beside the old one, and
-/// then swaps. The same way back serves a restart.
+/// Receives snapshots from peers. The replica collects the pieces in a file, loads the new state block by block beside
+/// the old one, and then swaps them. A restart loads its own snapshot in the same way.
 package final class SnapshotReceiver: CorePart {
     private let journal: JournalBatcher
     private let disks: DiskWatch
@@ -40,7 +40,8 @@ package final class SnapshotReceiver: CorePart {
 
     func superviseSnapshots(of group: Group) {
         self.sender.superviseSending(of: group)
-        // One that gives a group its state back may be older than what the journal named last.
+        // Files that were kept for peers are deleted when no longer wanted, but not while a snapshot comes in. One that
+        // restores a lost state may be older than the one that the journal named last, and would be deleted too.
         if group.incoming == nil, !group.checkpoint.keptSnapshots.allSatisfy({ group.wantedSnapshots.contains($0) }) {
             self.checkpoints.removeObsoleteSnapshots(of: group, below: group.checkpoint.obsoleteBelow)
         }
@@ -65,7 +66,8 @@ package final class SnapshotReceiver: CorePart {
         guard isTaken else { return }
         if piece.mark.index > group.replica.commitIndex, piece.mark.index < group.indexPastHalt ?? 0 { return }
         guard piece.mark.index > group.replica.commitIndex || self.restores(piece.mark, group) else {
-            // Had already, by log or by an earlier transfer; where the disk has not all of it yet, it is asked again.
+            // This replica already has these entries, from the log or an earlier transfer. It says so only once they
+            // are durable, because the leader counts the reply as an acknowledgement. The sender asks again.
             guard group.replica.durableIndex >= piece.mark.index else { return }
             self.loader.reply(.installed, to: member, group: group.id, index: piece.mark.index, nextOffset: piece.size)
             return
@@ -75,11 +77,13 @@ package final class SnapshotReceiver: CorePart {
             return
         }
         if let incoming = group.incoming, incoming.machine != nil || incoming.isStaging {
-            // The disk may take any time. The sender waits for as long as it hears this.
+            // The disk is busy with an earlier piece or with loading, which may take any time. This reply keeps the
+            // sender waiting.
             let offset = incoming.mark == piece.mark && incoming.size == piece.size ? incoming.lastOffset : 0
             return self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: offset)
         }
-        // A state that lives on meanwhile may be writing a file of that very name, or be about to.
+        // A state that stays in use during the transfer writes snapshots of its own. The piece is ignored while that
+        // state is writing a file of the same name, or has yet to pass that checkpoint.
         let replacesState =
             piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false && group.halt == nil
         if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
@@ -132,7 +136,8 @@ package final class SnapshotReceiver: CorePart {
         }
     }
 
-    /// Our own disk did not take a piece. The leader hears nothing, and tries again in a while: its file may be good.
+    /// This node's disk has refused a piece. The sender is not told of damage, because its file may be good. It tries
+    /// again after a silence.
     package func snapshotNotStaged(_ id: GroupID, index: LogIndex) {
         guard let group = self.table.wake(id), group.incoming?.mark.index == index, group.incoming?.isStaging == true
         else {
@@ -142,15 +147,16 @@ package final class SnapshotReceiver: CorePart {
         self.fetcher.end(copyOf: group)
     }
 
-    /// Whether a snapshot that no leader sends is to be taken: it is of this very log, and covers holes of it, or the
-    /// command that this replica has halted before.
+    /// Whether to take a snapshot that is not sent in a leader's name. It must belong to this very log, and cover
+    /// either a hole or the command before which this replica has halted.
     private func borrows(_ mark: SnapshotMark, _ group: Group) -> Bool {
         if group.halt != nil, mark.index <= group.replica.commitIndex, self.restores(mark, group) { return true }
         guard let hole = group.replica.log.holes.first, hole.index <= mark.index else { return false }
         return group.replica.holds(mark)
     }
 
-    /// Whether a snapshot within our own log gives a group its state back: it is the one of the log's entry there.
+    /// Whether a snapshot within this replica's log can give the group its state back. Its hash must be that of the
+    /// log's entry at its index, or the later entries would be applied to a state of another history.
     private func restores(_ mark: SnapshotMark, _ group: Group) -> Bool {
         if let least = group.indexPastHalt, group.healing?.lacksState != true {
             return mark.index >= least && group.replica.log.hash(at: mark.index) == mark.hash
@@ -160,11 +166,12 @@ package final class SnapshotReceiver: CorePart {
         return group.replica.log.hash(at: mark.index) == mark.hash
     }
 
-    /// One block of the file being read back, in order; with `isLast` after the last one.
+    /// Takes the next block of the file that is being loaded. `isLast` marks the end of the file.
+    ///
     /// - Parameters:
-    ///   - number: of the reading: what an earlier one still brings goes nowhere.
-    ///   - digest: of all blocks, with the last.
-    ///   - pages: that the file names, with the last.
+    ///   - number: the number of the load. Blocks of an earlier load are ignored.
+    ///   - digest: the digest of all blocks, given with the last one.
+    ///   - pages: the pages that the file names, given with the last block.
     package func snapshotLoaded(
         _ id: GroupID, number: UInt64, block: UnsafeRawBufferPointer, isLast: Bool, digest: Hash128?,
         pages: StoredPages? = nil
@@ -232,22 +239,23 @@ package final class SnapshotReceiver: CorePart {
         group.checkpoint.loaded(incoming)
         group.incoming = nil
         let isRestart = incoming.from == self.configuration.me
-        // What the journal holds at a start is counted until the next checkpoint.
+        // After a restart, what the journal already holds still counts towards the next checkpoint.
         if !isRestart { group.checkpoint.journalBytes = self.journal.bytes }
         if !isRestart {
             if incoming.mark.index > group.replica.commitIndex {
                 group.replica.install(incoming.mark, now: self.now, into: &group.effects)
-                // Where nothing was written the journal goes on from here.
+                // A replica that had stopped writing its journal can resume from this snapshot.
                 group.replica.fit(self.disks.disk.fitness, now: self.now, into: &group.effects)
             } else {
-                // The log has it already, and goes on from there: only the state was lost.
+                // The log already has this entry and continues from it. Only the state was lost.
                 group.replica.compact(through: incoming.mark.index, mark: incoming.mark)
             }
             self.checkpoints.name(incoming.mark, incoming.standing, of: group)
             group.checkpoint.dropPending { $0 <= incoming.mark.index }
             self.effects.records.append(.snapshot(group.id, incoming.mark, incoming.standing))
             self.journal.addMark(of: group.id, at: incoming.mark.index)
-            // The leader counts this replica up to the mark: only once the journal knows of the file too.
+            // The leader takes this reply as an acknowledgement up to the mark. So it is sent only once the journal
+            // durably names the file, without which a restart would not use the snapshot.
             let reply = SnapshotReply(
                 group: group.id, index: incoming.mark.index, nextOffset: incoming.size, verdict: .installed)
             self.journal.sendWhenDurable(.snapshotReply(reply), to: incoming.from.node)

@@ -7,15 +7,16 @@ struct OutgoingSnapshot {
     var to: MemberID
     var mark: SnapshotMark
     var standing: SnapshotStanding
-    /// An estimate, until a piece has been read.
+    /// The snapshot's size in bytes. It is an estimate until a piece has been read.
     var size: UInt64
     /// Since when an answer is due.
     var since: Instant
-    /// Asked for by the peer, for a copy or to cover holes of its log: sent by whoever has it, in the name of no leader.
+    /// The peer has asked for the snapshot, for a copy or to cover holes in its log. Any replica that has it may send
+    /// it, and does not do so as a leader.
     var isLent: Bool
     /// The peer's log ends before the leader's begins.
     var isBehind: Bool
-    /// Of the piece that is on its way, or next.
+    /// The offset of the piece that is on its way, or that is sent next.
     var offset: UInt64 = 0
     var hasBegun: Bool = false
     var awaitsTurn: Bool = true
@@ -69,7 +70,7 @@ package final class SnapshotSender: CorePart {
         self.awaitTurn(group, group.outgoing.count - 1)
     }
 
-    /// Goes on with a peer's copy, unless it does so already.
+    /// Continues a peer's copy from `offset`, unless a transfer to that peer is already under way.
     func lend(_ snapshot: LendableSnapshot, of group: Group, from offset: UInt64, to member: MemberID) {
         guard !group.outgoing.contains(where: { $0.to == member }) else { return }
         group.outgoing.append(
@@ -83,7 +84,7 @@ package final class SnapshotSender: CorePart {
         if let at = group.outgoing.firstIndex(where: { $0.to == member }) { self.endSending(group, at) }
     }
 
-    /// There is no good snapshot to send: in a second it is looked for again. Without the pause:
+    /// Waits a second before looking again, because there is no good snapshot to send. Without the pause:
     ///
     /// 1. The peer is asked what it has, and says that it has nothing.
     /// 2. Its next entry is gone from the log: a snapshot is needed, and there is none.
@@ -102,13 +103,13 @@ package final class SnapshotSender: CorePart {
         self.bulk.end(.snapshot(group.id), to: group.outgoing.remove(at: at).to.node)
     }
 
-    /// A transfer's turn has come. False if it has ended meanwhile.
+    /// Reads a transfer's next piece, now that its turn has come. Returns false if the transfer has ended meanwhile.
     func readPiece(of group: Group, atMost limit: Int, for member: MemberID) -> Bool {
         guard let at = group.outgoing.firstIndex(where: { $0.to == member }) else { return false }
         var transfer = group.outgoing[at]
         let isPaced = transfer.size > Self.pacedSize && group.appliedIndex > transfer.appliedIndex
         let start = isPaced ? max(self.now, transfer.pacedUntil) : self.now
-        // After a silence, the least will do to ask where the peer is.
+        // After a silence, the smallest piece is enough to find out where the peer stands.
         let bytes = transfer.silences > 0 ? BulkAccount.smallestPiece : limit
         transfer.pacedUntil = start + .seconds(1) * UInt64(bytes) / Self.pace
         if !transfer.hasBegun { self.tellDigest(at: transfer.mark.index, of: group, to: member) }
@@ -122,7 +123,7 @@ package final class SnapshotSender: CorePart {
         return true
     }
 
-    /// By the digest, the peer can ask other nodes for the same snapshot.
+    /// Sends the snapshot's digest, by which the peer can ask other nodes for the same snapshot.
     private func tellDigest(at index: LogIndex, of group: Group, to member: MemberID) {
         guard self.roster.drivesCopies(with: member.node), let own = group.digests[self.configuration.me, index] else {
             return
@@ -130,7 +131,7 @@ package final class SnapshotSender: CorePart {
         self.effects.messages.append((member.node, .stateDigest(own)))
     }
 
-    /// A stretch of a file was read for a peer; nil where that file is gone or damaged.
+    /// Sends a piece that was read for a peer. `bytes` is nil if the file is gone or damaged.
     package func snapshotRead(
         _ id: GroupID, index: LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for member: MemberID
     ) {
@@ -167,12 +168,12 @@ package final class SnapshotSender: CorePart {
             group.outgoing[at].offset = reply.nextOffset
             self.awaitTurn(group, at)
         case .damaged where !group.outgoing[at].wasDamaged:
-            // On the way, perhaps.
+            // The damage may have happened on the way, so the file is sent once more.
             group.outgoing[at].wasDamaged = true
             group.outgoing[at].offset = 0
             self.awaitTurn(group, at)
         case .damaged:
-            // In our own file. The next checkpoint takes its place.
+            // After a second failure, this node's own file is taken to be bad. The next checkpoint replaces it.
             group.lent[member]?.isUnreadable = true
             self.endSending(group, at)
             self.withhold(group, from: member)
@@ -189,16 +190,16 @@ package final class SnapshotSender: CorePart {
         }
     }
 
-    /// The peer is connected anew: the stretch that was on its way, or the reply to it, is lost with the connection. It goes
-    /// out again; a peer that has more, or has forgotten what it had, says where to go on.
+    /// Sends the current piece again after the peer has reconnected, because the piece or its reply was lost with the
+    /// connection. A peer that has more, or has forgotten what it had, replies with the offset that it needs.
     func resumeSending(_ group: Group, to member: MemberID) {
         guard let at = group.outgoing.firstIndex(where: { $0.to == member }) else { return }
         group.outgoing[at].silences = 0
         self.awaitTurn(group, at)
     }
 
-    /// A silent peer is asked each second, and then given up; the replica begins again when it is there. Those that could not
-    /// begin are due again.
+    /// Asks a silent peer again each second, and gives up after `maxSilences`. The replica begins a new transfer when
+    /// the peer is back. Transfers that were withheld become due again after their pause.
     func superviseSending(of group: Group) {
         for at in group.outgoing.indices.reversed() where !self.keepsSending(group, at) {
             let to = group.outgoing[at].to
@@ -230,7 +231,8 @@ package final class SnapshotSender: CorePart {
         return group.outgoing[at].silences < Self.maxSilences
     }
 
-    /// Where this node does not lead: its newest snapshot, for a log that it belongs to by its hash.
+    /// Lends the newest snapshot without acting as a leader. The peer checks by its hash that it belongs to its own
+    /// log.
     private func lendSnapshot(of group: Group, atLeast: LogIndex, to member: MemberID) {
         guard let mark = group.checkpoint.durable, mark.index >= atLeast, self.judge.mayLend(mark.index, of: group)
         else {
@@ -239,7 +241,7 @@ package final class SnapshotSender: CorePart {
         self.beginSending(group, to: member, isLent: true)
     }
 
-    /// A peer wants bytes of a file: any replica may have it.
+    /// A peer that repairs a snapshot file wants bytes of it. Any replica with that file may answer.
     func receiveSnapshotBlocksWanted(_ id: GroupID, index: LogIndex, offset: UInt64, from member: MemberID) {
         guard self.table.entrance(id) != nil else { return }
         guard let group = self.table.wake(id), self.judge.mayLendBlocks(index, of: group) else {
@@ -263,7 +265,8 @@ package final class SnapshotSender: CorePart {
         }
         guard let mark = group.checkpoint.durable, mark.index >= atLeast, self.judge.mayLend(mark.index, of: group)
         else {
-            // Ours is older than what its log reaches back to, or bad itself: a new one, and it asks again.
+            // This node's snapshot is too old for the peer's log, or is bad itself. A new one is taken, and the peer
+            // asks again.
             group.checkpoint.isWanted = true
             return
         }

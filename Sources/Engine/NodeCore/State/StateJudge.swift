@@ -5,10 +5,11 @@ package import Replication
 
 /// Comparison of states (docs/decisions/0015-states-compared-at-checkpoints.md).
 ///
-/// Each replica tells all others the digest of the snapshot that it took at a checkpoint. A snapshot counts, that is, the
-/// journal names it, log goes for it, it is lent to others and read back at a start, only when a majority of the voters
-/// came to the same. Until then there are the one before, which was confirmed, and the log since: so a replica whose state
-/// went wrong makes it anew from what it has, and a wrong state goes nowhere.
+/// Each replica sends all others the digest of the snapshot that it took at a checkpoint. The snapshot *counts* only
+/// when a majority of the voters has the same digest. Only then does the journal name it, is the log shortened for it,
+/// and is it sent to peers or loaded at a start. Until then, the previous snapshot and the log since are kept. So a
+/// replica whose state went wrong can rebuild it from its own disk, and a wrong state does not spread.
+/// `adoptUnconfirmed` is the one exception.
 ///
 /// | at the checkpoint | then |
 /// |---|---|
@@ -16,13 +17,15 @@ package import Replication
 /// | a majority has something else | I am the odd one: I drop my state, apply the log again, and am back when I come to what they have; the second time I take the leader's snapshot |
 /// | some differ, no majority yet | I serve nothing; after a moment I apply the log again: who comes to the same twice is right, unless another does too |
 package final class StateJudge: CorePart {
-    /// So long the slower voters have for their word, before a replica whose state is in doubt applies the log again.
+    /// How long a replica whose state is in doubt waits for the slower voters' digests before it replays its log.
     private static let patience = Nanoseconds.seconds(2)
-    /// The same where a voter is connected that has said nothing of the checkpoint or a later one: its disk is slow.
+    /// The longer wait while a connected voter has reported on neither this checkpoint nor a later one. Its disk may be
+    /// slow.
     private static let patienceForVoter = Nanoseconds.seconds(8)
-    /// Snapshots that are durable here and wait for the others' word: the newest.
+    /// How many durable snapshots may wait for confirmation. The oldest is dropped first.
     private static let maxPending = 2
-    /// So long they wait. Then the newest counts all the same: the log cannot be kept for ever for replicas that say nothing.
+    /// How long snapshots wait for confirmation. The newest then counts all the same, because the log cannot be kept
+    /// for ever for replicas that stay silent.
     private static let patienceForConfirmation = Nanoseconds.seconds(60)
     private static let pauseBeforeTelling = Nanoseconds.seconds(5)
 
@@ -47,7 +50,7 @@ package final class StateJudge: CorePart {
         return group.digests.verdict(on: own, of: me, group.replica.membership)
     }
 
-    /// This replica's state at a checkpoint is known.
+    /// Records this replica's digest at a checkpoint, and sends it to the connected peers.
     private func noteOwn(_ digest: Hash128, _ mark: SnapshotMark, _ standing: StateDigest.Standing, in group: Group) {
         let me = self.configuration.me
         var said = StateDigest(
@@ -61,7 +64,7 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// To a peer that has just connected: it may have been away when it was said.
+    /// Sends all own digests to a peer that has just connected, since it may have missed them.
     func tellDigests(to node: NodeID) {
         for group in self.table.groups {
             for said in group.digests.all(of: self.configuration.me) {
@@ -70,7 +73,7 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// As long as snapshots wait for a word it is asked for, by saying ours again.
+    /// Repeats the unconfirmed digests while snapshots wait. A peer that knows the confirmed digest answers with it.
     private func tellAgain(_ group: Group) {
         guard !group.checkpoint.pending.isEmpty, self.now - group.toldDigestsAt >= Self.pauseBeforeTelling else {
             return
@@ -96,7 +99,7 @@ package final class StateJudge: CorePart {
 
     // MARK: Snapshots that count
 
-    /// A snapshot of our own is durable. It counts from the time that it is confirmed.
+    /// Takes a snapshot of this replica's own that has become durable. It counts once it is confirmed.
     private func noteSnapshot(_ pending: PendingSnapshot, digest: Hash128, of group: Group) {
         let isAgain = group.divergence.map { $0.stage == .replaying && $0.index == pending.mark.index } ?? false
         let isSame = group.divergence?.doubted == digest
@@ -120,9 +123,10 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// It counts all the same.
+    /// Lets a snapshot count although no majority has confirmed it, so that the log can be shortened.
     func adoptUnconfirmed(_ pending: PendingSnapshot, of group: Group) {
-        // It may have to go back behind it.
+        // Entries beyond `agreedIndex` may still be cut off. A rollback starts from the snapshot that counts, so that
+        // snapshot must not include them.
         guard pending.mark.index <= group.replica.agreedIndex else { return }
         self.effects.events.append(.snapshotUnconfirmed(group.id, pending.mark.index))
         self.adoptPending(pending, group.checkpoint.standing == .lent ? .lent : .own, of: group)
@@ -135,7 +139,8 @@ package final class StateJudge: CorePart {
         self.effects.events.append(.checkpointDone(group.id, pending.mark.index))
     }
 
-    /// Bytes for a file that a peer rebuilds: also of one that is bad in other places.
+    /// Whether a peer that rebuilds its file may have bytes of this snapshot. The state in it must not be in doubt, but
+    /// the file may be damaged in other places.
     func mayLendBlocks(_ index: LogIndex, of group: Group) -> Bool {
         guard let durable = group.checkpoint.durable, index <= durable.index else { return false }
         if let divergence = group.divergence, index >= divergence.index { return false }
@@ -145,7 +150,8 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// A state was read back from a file. Of what a majority holds for wrong nothing is taken in from others.
+    /// Whether a majority has another digest than the state that was just loaded. Such a state is not accepted from a
+    /// peer.
     func isRefuted(_ digest: Hash128, _ mark: SnapshotMark, in group: Group) -> Bool {
         let said = StateDigest(
             group: group.id, index: mark.index, entryHash: mark.hash, standing: .copied, digest: digest)
@@ -155,13 +161,14 @@ package final class StateJudge: CorePart {
         return false
     }
 
-    /// A state was taken in: at a start, in place of one that was dropped, or because the log did not reach so far.
+    /// Notes that a state was loaded: at a start, in place of one that was dropped, or because the log did not reach
+    /// back far enough.
     ///
-    /// What a majority came to stays confirmed from start to start, or nobody knows it any more:
+    /// A confirmed digest must stay confirmed across restarts, or nobody would remember the majority:
     ///
     /// 1. The states of 1 and 2 are equal, and confirmed. 3, whose disk stood still, has another one.
     /// 2. 1 and 2 are started again, and each reads its snapshot back. 3's own is bad: it waits for the leader's.
-    /// 3. Did 1 say no more than that it has a copy, it would be in doubt against what 3 computed, and could lend nothing.
+    /// 3. If 1 reported only a copy, it would be in doubt against what 3 computed, and could lend nothing.
     func restored(_ group: Group, _ mark: SnapshotMark, _ standing: SnapshotStanding, digest: Hash128) {
         self.noteOwn(digest, mark, standing == .confirmed ? .confirmed : .copied, in: group)
         if let divergence = group.divergence {
@@ -175,17 +182,18 @@ package final class StateJudge: CorePart {
         self.compare(group)
     }
 
-    /// Whether the newest snapshot may go to others: nobody is known to have come to another state there. One with bad pages may: a
-    /// peer that lags asks only for those that have changed, and may then be the one who has the bad ones.
+    /// Whether the snapshot may be sent to peers: its file is not being healed, and no replica is known to have another
+    /// state there. A snapshot with bad pages may be sent all the same. A peer that lags asks only for the pages that
+    /// have changed, and may then be able to supply the bad ones.
     func mayLend(_ index: LogIndex, of group: Group) -> Bool {
         (group.hasBadPages || !(group.healing?.isOfRot ?? false)) && self.mayLendBlocks(index, of: group)
     }
 
     // MARK: Judgement
 
-    /// Something new is known of the states at a checkpoint.
+    /// Judges this replica's state again, after something new has become known about a checkpoint.
     func compare(_ group: Group) {
-        // What a majority came to may count.
+        // The newest confirmed snapshot comes to count, unless its entries may still be cut off (`agreedIndex`).
         let agreed = group.replica.agreedIndex
         let confirmed = group.checkpoint.pending.last {
             $0.mark.index <= agreed && self.verdict(at: $0.mark.index, in: group) == .confirmed
@@ -203,7 +211,8 @@ package final class StateJudge: CorePart {
         if group.divergence != nil { return self.judgeDivergence(of: group) }
         guard !group.replica.isDetached else { return }
         guard group.incoming?.machine == nil, !(group.healing?.lacksState ?? false) else { return }
-        // The newest word decides: of what differed before and is equal since nothing is left.
+        // The newest checkpoint with a verdict decides. If the states are equal there, an earlier difference has left
+        // no trace.
         for own in group.digests.all(of: self.configuration.me).reversed() where own.index > group.settledIndex {
             let verdict = self.verdict(at: own.index, in: group)
             switch verdict {
@@ -231,8 +240,8 @@ package final class StateJudge: CorePart {
             let me = self.configuration.me
             guard let own = group.digests[me, divergence.index] else { return }
             guard divergence.stage == .reproduced else {
-                // Who differed may have come to the same since, or be away with what it said. Then the log tells, where
-                // it reaches back so far.
+                // The replica that differed may have corrected itself, or its digest may be gone. The doubt ends if
+                // another voter shares this state, or if no replay is possible. Otherwise a replay decides.
                 let isOpen = self.verdict(at: divergence.index, in: group) == .open
                 let isAgreed = group.digests.isSharedByOther(own, of: me, group.replica.membership)
                 if isOpen, isAgreed || !self.canReplay(group) {
@@ -241,7 +250,7 @@ package final class StateJudge: CorePart {
                 return
             }
             if let expected = divergence.expected {
-                // The majority that said so may be away by now.
+                // The remembered digest is used, because the majority that reported it may be away by now.
                 guard own.digest != expected else {
                     return self.endDivergence(of: group, "state of \(group.id) made anew from the log")
                 }
@@ -255,7 +264,7 @@ package final class StateJudge: CorePart {
         }
     }
 
-    /// No majority, and applying the log again did not decide.
+    /// Reports that an operator is needed: there is no majority, and a replay did not decide.
     private func becomeStuck(_ group: Group) {
         guard let divergence = group.divergence, !divergence.isStuck else { return }
         group.divergence!.isStuck = true
@@ -274,11 +283,11 @@ package final class StateJudge: CorePart {
             .diverged, bytes: 0, action: "state of \(group.id) differs at \(divergence.index): put aside")
     }
 
-    /// The state goes. From the last snapshot that counts the log is applied again; where that was done already, or there
-    /// is no good snapshot before the checkpoint, the leader's takes its place.
+    /// Discards the state, and replays the log from the last snapshot that counts. If a replay was just tried, or there
+    /// is no good snapshot before the checkpoint, the leader's snapshot is fetched instead.
     private func dropState(of group: Group) {
         guard let divergence = group.divergence else { return }
-        // What a snapshot of the leader's brings may end it too. And where one is being read, no other is.
+        // Only one snapshot is loaded at a time, and the one that is being loaded may end the divergence anyway.
         guard group.incoming?.machine == nil else {
             group.divergence!.isDropDue = true
             return
@@ -287,7 +296,7 @@ package final class StateJudge: CorePart {
         group.divergence!.isStuck = false
         self.bookIncident(group)
         self.checkpoints.abandonCheckpoint(of: group)
-        // Nobody is served from it any more, and memory is not to hold two of them.
+        // The old state is freed first. No client is served from it any more, and memory may not hold two states.
         self.loader.replaceState(of: group, with: self.table.emptyMachine(group.kind, group.id))
         group.isMidEntry = false
         group.divergence!.isStateDiscarded = true
@@ -307,8 +316,8 @@ package final class StateJudge: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// Whether there is a good snapshot from before the checkpoint, and so the log since. It is one that a majority came to:
-    /// else what is made of it may be wrong again, and be held for a proof.
+    /// Whether there is a confirmed snapshot from before the checkpoint, and so also the log since. A replay from an
+    /// unconfirmed snapshot could repeat that snapshot's error, and the result would pass for a proof.
     private func canReplay(_ group: Group) -> Bool {
         guard let divergence = group.divergence, group.healing == nil, group.checkpoint.standing == .confirmed else {
             return false
@@ -328,7 +337,7 @@ package final class StateJudge: CorePart {
         self.healer.beginReplacing(group, mark)
     }
 
-    /// Of the log's entry at an index; nil where that is gone.
+    /// The mark of the log's entry at `index`, or nil if the log does not have that entry.
     private func mark(at index: LogIndex, in group: Group) -> SnapshotMark? {
         guard index >= group.replica.log.firstIndex, index <= group.replica.lastIndex else { return nil }
         let entry = group.replica.log.entry(at: index)
@@ -337,7 +346,7 @@ package final class StateJudge: CorePart {
             membership: group.replica.membership(at: index))
     }
 
-    /// Its checkpoint was cut off the log.
+    /// Ends a divergence whose checkpoint was cut off the log.
     func forgetDivergence(of group: Group) {
         self.endDivergence(of: group, "the checkpoint of \(group.id) at which states differed is gone from the log")
     }
@@ -357,8 +366,8 @@ package final class StateJudge: CorePart {
 
     // MARK: Time
 
-    /// Whether a voter that is connected may still say what it has there: then there is a majority, and nothing need be
-    /// applied again.
+    /// Whether a connected voter has yet to report on the disputed checkpoint. Its digest could make a majority, and
+    /// save the replay.
     private func awaitsWord(of group: Group) -> Bool {
         guard let divergence = group.divergence else { return false }
         let membership = group.replica.membership
@@ -374,7 +383,7 @@ package final class StateJudge: CorePart {
         if divergence.stage == .replaying, group.incoming?.machine == nil, group.checkpoint.running == nil,
             group.appliedIndex == divergence.index, self.now - divergence.began >= Self.patience
         {
-            // The disk did not take the file.
+            // The replay has reached the checkpoint, but the disk refused the snapshot. It is taken again.
             group.divergence!.began = self.now
             return self.checkpoints.beginCheckpoint(group, at: group.replica.log.entry(at: divergence.index))
         }
@@ -383,21 +392,23 @@ package final class StateJudge: CorePart {
             self.now - divergence.began >= (self.awaitsWord(of: group) ? Self.patienceForVoter : Self.patience)
         else { return }
         if self.canReplay(group) { return self.dropState(of: group) }
-        // The log does not reach back: who has reproduced a state is right.
+        // This replica cannot replay, so it goes by a replica that has reproduced its state.
         let me = self.configuration.me
         guard let own = group.digests[me, divergence.index] else { return }
         if group.digests.isContradictedByProof(own, of: me, group.replica.membership) {
             self.dropState(of: group)
         } else if group.digests.isSharedByOther(own, of: me, group.replica.membership, atLeast: .reproduced) {
-            // Else a leader in doubt proposes no further checkpoint, and voters that skipped this one never make a majority.
+            // Without this, a leader in doubt would propose no further checkpoint, and voters that skipped this one
+            // would never make a majority.
             self.endDivergence(of: group, "another node has applied the log of \(group.id) again, with this state")
         } else {
             self.becomeStuck(group)
         }
     }
 
-    /// The file is durable: it counts when it is known to be what a majority has.
-    /// - Parameter digest: of the state in it.
+    /// The snapshot's file is durable. It counts once a majority is known to have the same state.
+    ///
+    /// - Parameter digest: the digest of the state in the file.
     package func snapshotDurable(_ id: GroupID, index: LogIndex, digest: Hash128, pages: StoredPages? = nil) {
         guard let group = self.table.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
         group.checkpoint.end()
@@ -405,7 +416,8 @@ package final class StateJudge: CorePart {
         let pending = PendingSnapshot(
             mark: mark, size: group.checkpoint.runningSize, pages: pages, began: group.checkpoint.lastAt)
         guard group.checkpoint.isForced else { return self.noteSnapshot(pending, digest: digest, of: group) }
-        // Doubts have come up meanwhile: then the log since the snapshot before is what tells.
+        // A forced snapshot can never be confirmed, so it counts at once. If the state has come into doubt meanwhile,
+        // it does not: the replay needs the previous snapshot and the log since.
         if group.divergence == nil { self.adoptUnconfirmed(pending, of: group) }
     }
 

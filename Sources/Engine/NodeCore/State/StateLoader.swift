@@ -4,13 +4,13 @@ package import Replication
 
 /// Begins to replace a group's state, with an empty one or with that of a snapshot file.
 package final class StateLoader: CorePart {
-    /// A smaller state is freed within a few milliseconds.
+    /// A larger state is handed over to be freed outside the core. A smaller one is freed within a few milliseconds.
     private static let largeStateBytes = 32 << 20
 
-    /// Numbers the readings of snapshot files.
+    /// Numbers the loads of snapshot files, so that late blocks of an abandoned load can be ignored.
     private var loads: UInt64 = 0
 
-    /// Makes room for what is read; `load` reads it.
+    /// Prepares an empty state machine for the incoming snapshot. `load` also asks for the file to be read.
     func beginRestore(of group: Group) {
         self.loads += 1
         group.replay.begin()
@@ -27,7 +27,7 @@ package final class StateLoader: CorePart {
         self.effects.snapshots.append(.load(group.id, incoming.mark, number: incoming.loadNumber))
     }
 
-    /// Makes an empty state anew from this node's own snapshot, and its log from there on.
+    /// Rebuilds a state that was emptied, from this node's own snapshot and the log after it.
     func replay(_ group: Group) {
         if let durable = group.checkpoint.durable {
             group.incoming = IncomingSnapshot(
@@ -35,7 +35,7 @@ package final class StateLoader: CorePart {
                 standing: group.checkpoint.standing)
             self.load(group)
         } else {
-            // From the beginning: no log is gone yet.
+            // Without a snapshot, the log is still complete, and is applied from its beginning.
             invariant(group.replica.log.baseIndex == 0, "\(group.id): log gone without a snapshot")
             group.sessions = SessionTable()
             group.appliedIndex = 0
@@ -43,8 +43,11 @@ package final class StateLoader: CorePart {
         }
     }
 
-    /// `index`: of the last entry that went into the new state elsewhere. `hasGoneBack`: clients have heard of entries that
-    /// were cut off.
+    /// Puts `machine` in the place of the group's state.
+    ///
+    /// - Parameters:
+    ///   - index: the last entry that the new state already includes.
+    ///   - hasGoneBack: clients have heard of entries that were cut off.
     func replaceState(
         of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
     ) {
@@ -59,13 +62,14 @@ package final class StateLoader: CorePart {
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: hasGoneBack || index > group.noticedIndex))
     }
 
-    /// The state is about to lose its group. Only caches and buckets share nothing with the core loop.
+    /// Hands over a large state that is about to be replaced, so that freeing it does not stall the core loop. Only
+    /// caches and buckets qualify, because they share nothing with that loop.
     func retireState(of group: Group) {
         guard group.evicting != nil || group.isBucket, group.machine.usedMemory > Self.largeStateBytes else { return }
         self.effects.retiredStates.append(group.machine)
     }
 
-    /// Groups whose snapshot is to be read before they can serve, after a start; with the number of the reading.
+    /// The snapshots that must be loaded after a start before their groups can serve, each with the number of its load.
     package var snapshotsToLoad: [(GroupID, SnapshotMark, UInt64)] {
         self.table.groups.compactMap { group in
             guard let incoming = group.incoming, incoming.machine != nil else { return nil }
