@@ -4,7 +4,10 @@ package import Replication
 
 /// What a node's core needs to know of itself before its first event. Immutable for the life of a run.
 package struct NodeConfiguration: Sendable {
-    /// Both shape the replicated state or its digest, so every node has the same.
+    /// How many bytes of replies a session keeps for retries before it refuses commands whose reply may be large. Every
+    /// replica holds these replies in memory and in its snapshots, until the origin says that it has had them.
+    ///
+    /// This value and the next shape the replicated state or its digest, so every node must have the same.
     package static let standardKeptReplyBytes = 32 << 20
     package static let standardSnapshotBlockBytes = 64 << 10
 
@@ -21,15 +24,15 @@ package struct NodeConfiguration: Sendable {
     package var mayFound = true
     /// The cluster's nodes as this one last knew them; nil: as at its birth.
     package var register: NodeRegister?
-    /// What the file of that name held; not complete where there was none, or it could not be read.
+    /// The contents of the file of peers' runs. They are marked incomplete if the file was missing or unreadable.
     package var peerRuns = PeerRuns()
-    /// What the file of open incidents held; empty where there was none, or it could not be read.
+    /// The contents of the file of open incidents. They are empty if the file was missing or unreadable.
     package var openIncidents = OpenIncidents()
-    /// What changes of primary cut off, and this node keeps.
+    /// The entries that changes of primary have cut off, and that this node keeps in files.
     package var keptTails: [KeptTail] = []
-    /// What the file of that name held, if there is one.
+    /// The contents of the restoration file, if there is one.
     package var restoration: Restoration?
-    /// What the file of that name held.
+    /// The contents of the landmarks file.
     package var landmarks = LandmarkTable()
     /// The wall clock at the start.
     package var wall = WallTime(nanoseconds: 0)
@@ -43,21 +46,24 @@ package struct NodeConfiguration: Sendable {
     /// Bytes of log, in memory or in the journal, after which the leader proposes a checkpoint; more where the state is
     /// large.
     package var checkpointBytes = 64 << 20
-    /// Bytes of log in memory, of the cache's group, beyond which no entry is taken in.
+    /// Bytes of log in memory that the spaces share (`LogLimit`). A log is shortened only by a snapshot, so without
+    /// this limit, failing snapshots would exhaust the memory of all replicas together.
     package var maxLogBytes = 1 << 30
     /// The log of the system group, whose entries are few, has this limit. Beyond it, incident reports wait on their
     /// node.
     package var maxSystemLogBytes: Int { min(self.maxLogBytes, 64 << 20) }
-    /// Bytes of log that wait for a sick disk: beyond half of it the group goes on in memory alone.
+    /// Bytes of a group's log that may wait in memory for a sick disk, but at most a quarter of the log's limit. From
+    /// half of this, the replica stops writing its journal and drops applied entries, so that it can go on serving
+    /// reads in bounded memory. Under `primary-backup` it stops at the limit instead.
     package var maxUnwrittenBytes = 64 << 20
     /// Bytes that a leader still proposes when its disk is full: a small part of the journal's reserve.
     package var maxLastBytes = 1 << 20
     /// What the journal holds at the start.
     package var journalBytes = 0
-    /// Bytes of replies that a session keeps, beyond which no command is applied whose reply may be large. The same on all nodes. The
-    /// origin keeps far below: it waits with what may bring large replies (`OriginStream.maxReplyBytes`).
+    /// See `standardKeptReplyBytes`. An origin normally stays far below this limit, because it holds back commands that
+    /// may bring large replies (`OriginStream.maxReplyBytes`).
     package var maxKeptReplyBytes = Self.standardKeptReplyBytes
-    /// Time after which it does, where there is anything new.
+    /// The time after which the leader proposes a checkpoint, if anything has changed.
     package var checkpointInterval: Nanoseconds = .seconds(60)
     /// Bytes of state past which growing writes are refused.
     package var maxMemory = Int.max
@@ -65,9 +71,13 @@ package struct NodeConfiguration: Sendable {
     package var maxOvershoot = 0
     /// Bytes of state past which nothing more is applied or read back: the process could not hold it.
     package var memoryCeiling = Int.max
-    /// This many commands and bytes of this node's stream may wait for their outcome. Further clients wait, and get
-    /// `BUSY` after `requestTimeout`.
+    /// This many commands of this node's stream may wait for their outcome. The node keeps each one for a retry, and
+    /// every replica keeps its reply, so this also bounds the number of small replies in a session. Further clients
+    /// wait, and get `BUSY` after `requestTimeout`.
     package var maxOutstandingCommands = 131_072
+    /// The same limit in bytes. It also bounds the commands that wait in a leader's queue, where all nodes' streams
+    /// meet. The leader drops forwarded commands beyond it. That loses nothing, because their origin keeps them, and
+    /// sends them again after about a second (`ReceivedStreams`).
     package var maxOutstandingBytes = 64 << 20
     /// Bytes of a command that enters the log. At worst it has an entry, and a frame between nodes, to itself: a frame has to
     /// hold it, and a segment of the usual size too.
@@ -84,7 +94,7 @@ package struct NodeConfiguration: Sendable {
     package var maxSnapshotBlocksInFlight = 8
     /// Serialised in one turn: half a millisecond, which others wait for.
     package var snapshotBlockBytes = Self.standardSnapshotBlockBytes
-    /// So often states are compared also where nothing is written: memory rots all the same.
+    /// States are compared this often even if nothing is written, because memory can be corrupted all the same.
     package var comparisonInterval: Nanoseconds = .seconds(3600)
 
     /// Timeouts follow measured round trips up to this.
@@ -110,9 +120,9 @@ package struct NodeConfiguration: Sendable {
     /// Nil: this node neither reports its site nor balances.
     package var balance: BalanceRules?
 
-    /// Of the space `default`, since the cluster's birth: the same on all nodes.
+    /// The strategy of the space `default` at the cluster's birth. It is the same on all nodes.
     package var strategy = Strategy.consensus
-    /// The same; for strategies that have one.
+    /// The lag that `default` is allowed at the cluster's birth, if its strategy allows any.
     package var maxLag = MaxLag()
 
     /// Makes the empty state of a space's group.

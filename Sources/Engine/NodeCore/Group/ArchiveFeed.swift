@@ -15,7 +15,9 @@ package struct ArchiveDemand: Equatable, Sendable {
         self.isFenced = isFenced
     }
 
-    /// Asked from the newest entry backwards, up to the first that may go. An inherited time tells nothing:
+    /// Whether the entry must be kept for the archive. The caller asks from the newest entry backwards, and stops at
+    /// the first that may go. An entry that may have inherited its time is always kept, because that time proves
+    /// nothing:
     ///
     /// 1. A group is idle, and the archive complete up to now.
     /// 2. A new leader's first entry has the time of the last write. A checkpoint would drop it, and leave a gap.
@@ -25,7 +27,7 @@ package struct ArchiveDemand: Equatable, Sendable {
 }
 
 extension Entry {
-    /// A replica makes these by itself, with the time of the entry before. They change no client's data.
+    /// Whether a replica makes such entries by itself, with the time of the entry before. They change no client's data.
     package var mayInheritTime: Bool { self.kind == .empty || self.kind == .membership }
 }
 
@@ -44,7 +46,8 @@ package struct ArchiveFeed {
             cluster: configuration.cluster, strategy: configuration.strategy, founders: configuration.founders)
     }
 
-    /// A space that a restore builds appears at its swap. Nil while the catalog is being loaded.
+    /// The streams to archive, or nil while the catalog is being loaded. A space that a restore is building appears
+    /// only at its swap.
     package func sources(followed: [StreamID]) -> SourceList? {
         guard self.core.system.hasState else { return nil }
         let spaces = Dictionary(grouping: self.core.table.spaces, by: \.parent)
@@ -68,7 +71,7 @@ package struct ArchiveFeed {
         return SourceList(sources, dropped: followed.filter { self.core.table.hasDropped($0.group) })
     }
 
-    /// It stops at `ArchiveRequest.replyBytes`, and leaves the remaining questions unanswered.
+    /// Answers questions until `ArchiveRequest.replyBytes` are used, and leaves the rest unanswered.
     package func answers(to questions: [StreamQuestion], ofLeader: Bool) -> [StreamAnswer] {
         var answers: [StreamAnswer] = []
         var room = ArchiveRequest.replyBytes
@@ -82,7 +85,7 @@ package struct ArchiveFeed {
         return answers
     }
 
-    /// Of the logs that this node leads.
+    /// The ends of those logs that this node leads beyond doubt.
     package func ends(of streams: [StreamID]) -> [StreamEnd] {
         streams.compactMap { stream in
             guard !stream.isWAL, let group = self.core.table.groups[stream.group], self.leadsBeyondDoubt(group) else {
@@ -99,7 +102,7 @@ package struct ArchiveFeed {
 
     private func leads(_ group: Group) -> Bool { group.isLeader && group.replica.hasCommittedInTerm }
 
-    /// Only up to the agreed index: under `primary-backup`, a failover may truncate committed entries.
+    /// Answers only up to the agreed index, because under `primary-backup` a failover may truncate committed entries.
     private func answer(_ question: StreamQuestion, from group: Group, room: Int) -> StreamAnswer? {
         let agreed = group.replica.agreedIndex
         guard let after = question.after else {
@@ -138,7 +141,8 @@ package struct ArchiveFeed {
         return stretch
     }
 
-    /// A command that crashes the replicas would crash a restore too. So it waits until it has run, or is listed as skipped.
+    /// The last index that may be archived. A command that crashes the replicas would crash a restore too, so it is
+    /// held back until it has run, or is listed as skipped.
     private func lastToArchive(of group: Group) -> LogIndex {
         guard group.crashGuard != nil else { return group.replica.agreedIndex }
         let undecided = self.core.catalog.crashes.cases.filter {
@@ -147,13 +151,14 @@ package struct ArchiveFeed {
         return undecided.reduce(min(group.replica.agreedIndex, group.appliedIndex)) { min($0, $1.command.index &- 1) }
     }
 
-    /// The others may have had a new leader for as long as it stood still, and it has yet to hear of that.
+    /// Whether this node is paused or has only just woken. The others may have chosen a new leader meanwhile, of which
+    /// it has yet to hear.
     private var wasFrozen: Bool {
         self.core.roster.presence.isPaused(now: self.core.now)
             || self.core.now - self.core.roster.presence.awakeSince < Self.idleMargin
     }
 
-    /// A time that no later change falls below. Only a leader can tell.
+    /// A time that no change after `index` can precede. Only a leader can know it.
     private func present(of group: Group, after index: LogIndex) -> WallTime? {
         guard self.leadsBeyondDoubt(group) else { return nil }
         let now = self.core.table.time(of: group).nanoseconds

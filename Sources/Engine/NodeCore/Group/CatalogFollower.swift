@@ -6,13 +6,13 @@ import Replication
 
 /// Groups come and go as the catalog has it. The system group is there from the beginning.
 ///
-/// What a journal has of other groups waits until this node's copy of the catalog shows them: only that says what they hold
-/// and who their first members were. A group goes when the catalog *says* that it is dropped, never because an old copy of
-/// the catalog lacks it:
+/// The journal's records of other groups wait until this node's catalog lists those groups, because only the catalog
+/// says what they hold and who their first members were. A group is deleted only when the catalog *says* that it is
+/// dropped, and never because an old copy of the catalog lacks it:
 ///
 /// 1. The space `a` is made by entry 150 of the system group, and written to.
 /// 2. A node starts again, from its catalog's snapshot at 100, which knows nothing of `a`.
-/// 3. Did it drop what it does not find there, it would forget what it has acknowledged in `a`.
+/// 3. If it dropped the groups that it does not find there, it would forget what it has acknowledged in `a`.
 final class CatalogFollower: CorePart {
     private static let maxEarlyMessages = 256
 
@@ -102,7 +102,7 @@ final class CatalogFollower: CorePart {
     }
 
     private func open(_ space: Space) {
-        // While it changes the space has the next one already.
+        // During a change of strategy, the space already names the next strategy, so the group's record comes first.
         let strategy = self.catalog.records[space.group.id]?.strategy ?? space.strategy
         let founders = space.group.id == .default ? self.configuration.founders : space.group.members
         self.open(space.group.id, space.kind, strategy, founders: founders, placement: space.placement)
@@ -128,7 +128,8 @@ final class CatalogFollower: CorePart {
         replica.maxMemoryBytes = min(self.configuration.maxUnwrittenBytes, replica.maxLogBytes / 4)
         replica.maxLastBytes = self.configuration.maxLastBytes
         if id != .system {
-            // Whatever the catalog says: this node's copy may be older than the space's choice of leases.
+            // A restarted replica assumes that it has promised a lease, whatever the catalog says. This node's catalog
+            // may be older than the space's choice of leases.
             replica.leaseLength = self.configuration.leaseLength
             replica.promisedUntil = self.turn.startedAt + LeasePromise.length(ofLease: replica.leaseLength)
         }
@@ -150,7 +151,7 @@ final class CatalogFollower: CorePart {
         group.namedMembers.formUnion(founders)
         group.namedMembers.formUnion(group.replica.membership(at: group.replica.log.baseIndex).all)
         group.persistedIndex = group.replica.lastIndex
-        // Of what the journal held before, nothing is a new group's.
+        // A new group has nothing in the journal so far, so those bytes do not count towards its first checkpoint.
         let isNew = recovered == nil && (id > .default || placement != nil)
         group.checkpoint.open(now: self.now, journalBytes: isNew ? self.journal.bytes : 0)
         self.state.holes.beginHoleRepair(of: group)
@@ -165,7 +166,8 @@ final class CatalogFollower: CorePart {
         }
     }
 
-    /// A group that is opened while the node runs catches up with what the others did meanwhile.
+    /// Tells a group that is opened at run time what the other groups already know: the disk's health and the peers'
+    /// state. It also delivers the messages that came early.
     private func welcome(_ group: Group) {
         if let incoming = group.incoming {
             self.effects.snapshots.append(.load(group.id, incoming.mark, number: incoming.loadNumber))
@@ -194,7 +196,8 @@ final class CatalogFollower: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// Who stands without waiting: the node that made the space, if it has a copy. Shards take the node that has the fewest.
+    /// The node that stands for election without waiting. It is the catalog's leader, which made the space, if that
+    /// node has a copy. A shard takes the node that is first for the fewest of the space's earlier shards.
     private func firstCandidate(of group: Group) -> NodeID? {
         let maker = self.table.wake(.system)!.replica.leader?.node
         guard let wanted = group.placement?.wanted else { return maker }
@@ -211,8 +214,9 @@ final class CatalogFollower: CorePart {
         return chosen.last
     }
 
-    /// The others may have a group a moment before this node's catalog does. A candidate there waits for this node's vote. An
-    /// appointed primary would dismiss this copy before it sent its first entry again. Anything else is sent again in time.
+    /// Keeps a message for a group that the other nodes have opened a moment before this one. Two kinds are kept: a
+    /// candidate's request, because it waits for this node's vote, and an appointed primary's first append, because the
+    /// primary would dismiss this copy before it sent that again. All other messages are repeated in time.
     ///
     /// A leader of era 0 was elected. Its append is not kept: delivered late, it could make this node follow a leader that is gone.
     func keepEarly(_ message: Message) {
@@ -226,7 +230,7 @@ final class CatalogFollower: CorePart {
         self.early.append(message)
     }
 
-    /// This node's copy goes. What still comes for it finds nobody.
+    /// Deletes this node's copy of the group. Later messages and results for it are ignored.
     private func close(_ group: Group) {
         self.table.remove(group)
         group.crashGuard = nil
@@ -237,7 +241,7 @@ final class CatalogFollower: CorePart {
         if group.incoming != nil { self.effects.snapshots.append(.abandonStaging(group.id)) }
         self.state.fetcher.end(copyOf: group)
         self.state.loader.retireState(of: group)
-        // What was wrong with it is over too.
+        // The copy's open incidents end with it.
         self.state.judge.endDivergence(of: group, "the copy of \(group.id) is not needed any more")
         if group.healing?.isScrubbed ?? false { self.book.countRot(repaired: 1) }
         if group.healing != nil || group.holes != nil { self.book.settleRot() }
@@ -251,7 +255,7 @@ final class CatalogFollower: CorePart {
         self.effects.events.append(.groupClosed(group.id))
     }
 
-    /// Its journal says that it is gone, then its files go.
+    /// Records in the journal that the group is dropped. Its files are deleted only after that.
     private func forget(_ id: GroupID) {
         self.effects.records.append(.drop(id))
         self.journal.addMark(of: id, at: .max)
@@ -284,7 +288,7 @@ final class CatalogFollower: CorePart {
             self.roster.peers.append(Peer(member: node.member))
         }
         self.roster.peers.sort { $0.member.node < $1.member.node }
-        // One whose leader has moved reaches nobody who could send it the catalog's entry.
+        // Pass the register on. A peer whose leader has moved reaches nobody who could send it the catalog's entry.
         for peer in self.roster.peers where peer.isConnected { self.table.tellNodes(to: peer.member.node) }
         self.effects.wantsTurn = true
     }
@@ -299,6 +303,7 @@ final class CatalogFollower: CorePart {
         if self.table.groups[id] == nil, self.table.guests[id] == nil {
             self.visits.addGuest(of: id, space.kind, placement).origin = self.table.firstStream(into: id)
         }
+        // An outdated placement could delete a copy that is needed, or open one that was given up.
         guard self.table.isCatalogCurrent else {
             if self.table.catalogQuestion == .none { self.confirmer.askWhetherCatalogIsCurrent() }
             return
@@ -306,7 +311,7 @@ final class CatalogFollower: CorePart {
         if self.table.guests[id]?.placement != placement { self.table.guest(id)?.placement = placement }
         let isHolder = placement.holders.contains(self.configuration.me.node)
         if self.control.placer.isHeir(of: space) {
-            // It is made the holder first.
+            // The copy stays untouched until the catalog has made this node its holder.
             return
         } else if let group = self.table.groups[id] {
             if group.placement == nil { group.beginHosting() }
@@ -319,7 +324,7 @@ final class CatalogFollower: CorePart {
         } else if isHolder {
             self.open(space)
         } else if self.table.recovered[id]?.isDropped == false, self.visits.mayDeleteCopy(of: id) {
-            // Let go of while it was away.
+            // The copy was given up while this node was away.
             self.forget(id)
             self.effects.events.append(.copyDeleted(id))
         }

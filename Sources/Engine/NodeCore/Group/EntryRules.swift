@@ -1,7 +1,8 @@
 import Formats
 import Replication
 
-/// What decides the state that an entry leads to. A node and a `LogReplay` both apply entries by these.
+/// The rules that decide which state an entry leads to. A node and a `LogReplay` share them, so that both reach the
+/// same state.
 extension Call {
     mutating func begin(_ entry: Entry) {
         self.index = entry.index
@@ -20,11 +21,13 @@ extension Call {
 extension SessionTable {
     /// How a block stands to its session (docs/internals/fault-model.md, "Exactly once").
     enum BlockStart {
-        /// Its run was retired, or never opened: it is refused as a whole.
+        /// The block's run was retired or never opened, so the whole block is refused.
         case refused
-        /// Blocks were lost on the way to the leader, so nothing of it takes effect.
+        /// Earlier blocks were lost on the way to the leader. This one takes no effect, or commands would be applied
+        /// out of order.
         case gap(expected: UInt64)
-        /// Its commands from this sequence on are new. The earlier ones are retries, whose replies are kept or were had.
+        /// The block's commands from this sequence on are new. Earlier ones are retries, and are not applied again:
+        /// their replies are kept, or the origin has had them.
         case new(session: Int, sequence: UInt64, commands: ByteCursor)
     }
 
@@ -43,7 +46,7 @@ extension SessionTable {
         return .new(session: at, sequence: sequence, commands: commands)
     }
 
-    /// Also tells the machine if the node has started again. False if a later run is known.
+    /// Opens the run's session, and tells the machine if the node has restarted. Returns false if a later run is known.
     mutating func open(_ node: NodeID, _ run: Run, in machine: any StateMachine, _ call: inout Call) -> Bool {
         let before = OriginStream.nodeRun(self.run(of: node))
         guard self.open(node, run) else { return false }

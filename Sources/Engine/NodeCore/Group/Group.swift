@@ -6,15 +6,15 @@ import Replication
 
 /// One node's member of a group: its replica, its state, and what waits on either.
 final class Group: Entrance {
-    /// Of its space; nil: the system's.
+    /// The kind of the group's space, or nil for the system group.
     let kind: SpaceKind?
     var replica: Replica
     /// What the replica wants done, gathered over a turn.
     var effects = Effects()
-    /// Both nil where it is on all nodes.
+    /// `host` and `placement` are both nil if the space is on all nodes.
     private(set) var host: Host?
     private(set) var placement: SpacePlacement?
-    /// What each turn asks of the placement: nothing is to move; this copy is to go.
+    /// Cached from the placement, because every turn asks: whether no copy is to move, and whether this copy is to go.
     private(set) var (isPlacementSettled, isLeaving) = (true, false)
     var drainingSince: Instant?
     var sessions = SessionTable()
@@ -25,21 +25,21 @@ final class Group: Entrance {
     var appliedTime = WallTime(nanoseconds: 0)
     /// The present, as the state will have it with the next entry.
     var clock = StateClock()
-    /// Up to here what concerns this node's clients was said.
+    /// The notices of all entries up to here have been given to this node's clients, and a replay does not repeat them.
     var noticedIndex: LogIndex = 0
-    /// Some of the commands of the entry after `appliedIndex` are applied, or part of one: nobody looks at the state.
+    /// The entry after `appliedIndex` is partly applied. The state then matches no index, and must not be read.
     var isMidEntry = false
-    /// The replica's, as it was when the group was last looked at in a turn.
+    /// The replica's deadline, as of the group's last turn.
     var deadline: Instant? {
         didSet { if self.deadline != oldValue { self.agenda?.retime(self) } }
     }
-    /// Its place among those of the agenda that have one.
+    /// The group's position among the agenda's groups that have a deadline.
     var timedAt: Int?
-    /// Its node's, while it is open.
+    /// The node's agenda, while the group is open.
     unowned var agenda: Agenda?
     /// `isQuiet` at the first tick after its last part in a turn.
     var wasQuiet = false
-    /// It then led a state that changes with time.
+    /// At that tick, this node led the group, and its state was one that changes with time.
     var awaitsTime = false
     /// Bytes of its state, and of a space's log, at the last tick.
     var countedMemory = 0
@@ -47,7 +47,7 @@ final class Group: Entrance {
     /// From `memoryUse`, at the last tick.
     var countedPinned = 0
     var evicts = false
-    /// The last tick before its last part in a turn: what ticks ask of every group changes in turns alone.
+    /// The last tick before the group's last turn. What ticks ask of a group changes only in its turns.
     var advancedAfter: UInt64 = 0
 
     /// Blocks of all origins to go into the next entry, while this node leads.
@@ -61,17 +61,18 @@ final class Group: Entrance {
     /// Runs that asked for their session while this node leads.
     var sessionsAsked: [(NodeID, Run)] = []
 
-    /// The latest that this run has known, for the ledger.
+    /// The latest leaders that this run has known, for the ledger.
     var leaders: [(leader: NodeID, term: Term)] = []
     static let maxLeaders = 8
     /// Role and leader as last told to the shell.
     var announced: (role: Role, term: Term, leader: NodeID?)?
-    /// Last index that this leader proposed and whose own write is not yet durable.
+    /// The last index of commands that this leader has proposed. `proposeQueued` compares it with `persistedIndex`.
     var proposedIndex: LogIndex = 0
     var persistedIndex: LogIndex = 0
     var wantsTime = false
     var lastTimeIndex: LogIndex = 0
-    /// The last entry with a client's or a run's doing in it, to know whether a checkpoint has anything new.
+    /// The last entry that may have changed the state or its sessions. It tells whether a checkpoint would have
+    /// anything new.
     var lastEffectiveIndex: LogIndex = 0
     var checkpoint = Checkpointer()
     var incoming: IncomingSnapshot?
@@ -79,15 +80,15 @@ final class Group: Entrance {
     var copying: IncomingCopy?
     var lent = LentCopies()
     var brake = WriteBrake()
-    /// Its snapshot file is bad, and something is done about it.
+    /// The repair under way, if the snapshot file is bad.
     var healing: SnapshotHealing? {
         didSet { self.replica.isReluctant = self.isRebuildingState }
     }
-    /// Entries of its log are missing, and something is done about it.
+    /// The repair under way, if entries of the log are missing.
     var holes: HoleRepair?
     /// What is known of the states at the last checkpoints, here and elsewhere.
     var digests = DigestTable()
-    /// Its state differs from the others'.
+    /// Set while the state differs from the other replicas', or may differ.
     var divergence: Divergence? {
         didSet { self.replica.isReluctant = self.isRebuildingState }
     }
@@ -102,7 +103,7 @@ final class Group: Entrance {
             self.replica.isHalted = self.halt != nil
         }
     }
-    /// As its leader in this term: who has committed entries that are not this log's.
+    /// The members that have committed entries which this log lacks, as this node found while leading that term.
     var contradicting: (term: Term, members: Set<MemberID>) = (0, [])
     var landmarks = Landmarks()
     /// When this replica last said what its state is at checkpoints that nobody confirmed.
@@ -111,7 +112,7 @@ final class Group: Entrance {
     var settledIndex: LogIndex = 0
     /// How often the state was made anew since a checkpoint was confirmed.
     var rebuilds = 0
-    /// When the state was last as a majority has it: the beginning of the last checkpoint that was confirmed.
+    /// When the state was last known to be the majority's: the beginning of the last confirmed checkpoint.
     var confirmedAt = Instant(nanoseconds: 0)
     var backoff = TransferBackoff()
     var probation = Probation()
@@ -120,7 +121,7 @@ final class Group: Entrance {
     var tail: TailKeeping?
     /// The last entry that ended this node's stream.
     var streamsEndedAt: LogIndex = 0
-    /// At a primary.
+    /// Only at a primary: its request to change the in-sync set.
     var setRequest: SetRequest?
     var setPenalties: [SetPenalty] = []
     /// Since when writes are held for a change of strategy, and until when that is left alone.
@@ -130,7 +131,8 @@ final class Group: Entrance {
     /// Suspicions told to the replica and not yet taken back: the run that was suspected, and the group's term then.
     var suspected: [(node: NodeID, run: Run, term: Term)] = []
 
-    /// Those that committed memberships named and that are not retired; and the last one that was looked at.
+    /// The members that committed memberships have named and that are not retired. `checkedMembership` is the last
+    /// membership that was examined for them.
     var namedMembers: Set<MemberID> = []
     var checkedMembership: Membership?
 
@@ -152,7 +154,7 @@ final class Group: Entrance {
         self.isDue = true
     }
 
-    /// A space that was on all nodes is placed. This node's clients stay with its copy.
+    /// Notes that a space that was on all nodes now has a placement. This node's clients stay with its copy.
     func beginHosting() {
         let host = Host()
         (host.isBesideGuest, host.backlog) = (false, Backlog(after: self.appliedIndex + (self.isMidEntry ? 1 : 0)))
@@ -167,7 +169,7 @@ final class Group: Entrance {
     var hasClients: Bool { !(self.host?.isBesideGuest ?? false) }
     var isLeader: Bool { self.replica.role == .leader }
     var isSupervised: Bool { self.kind?.rules.isSupervised == true }
-    /// It knows a commit of the present term, and so all earlier ones.
+    /// Whether the replica knows a commit of the present term, and so all earlier commits.
     var isCurrent: Bool {
         self.replica.leader != nil && self.replica.term(at: self.replica.commitIndex) == self.replica.term
     }
@@ -176,8 +178,9 @@ final class Group: Entrance {
         self.incoming?.machine == nil && !(self.healing?.lacksState ?? false) && self.divergence == nil
             && self.halt == nil
     }
-    /// How far the log may be applied; nil: not at all. A state that is made anew is not served from, so it goes no
-    /// further than the checkpoint that tells whether it is right: what follows has replies that clients wait for.
+    /// How far the log may be applied, or nil if not at all. A state that is being rebuilt stops at the checkpoint that
+    /// shows whether it is right. Later entries have replies that clients wait for, and those must not come from a
+    /// state in doubt.
     var applyLimit: LogIndex? {
         guard self.incoming?.machine == nil, !(self.healing?.lacksState ?? false) else { return nil }
         guard let divergence = self.divergence else { return .max }
@@ -206,11 +209,12 @@ final class Group: Entrance {
     var hasBadPages: Bool { self.paged?.stored?.isDamaged ?? false }
     /// Bytes of memory that a checkpoint would let go, beyond those of the last one.
     var bytesSinceCheckpoint: Int { max(self.checkpoint.bytesSince, self.paged?.grownBytes ?? 0) }
-    /// Of a placed space, and there is nobody to hand over to.
+    /// Whether this is a placed space's only voter, so that there is nobody to hand over to.
     var isOnlyCopy: Bool { self.host != nil && self.replica.membership.voters.count == 1 }
-    /// A state, and a log without holes.
+    /// Whether the replica has a state, and a log without holes.
     var isSound: Bool { self.hasState && self.replica.isWhole }
-    /// Sound, or only halted. Every way out of a halt needs a leader, and there may be no other.
+    /// Whether the replica is sound, or merely halted. A halted one may lead because every way out of a halt needs a
+    /// leader, and there may be no other.
     var canLead: Bool { self.isSound || self.halt != nil && self.replica.isWhole }
 
     /// A detached replica keeps only the entries that have to follow a snapshot under way into the journal.
@@ -230,18 +234,18 @@ struct IncomingSnapshot {
     /// Of the last piece that went to the disk.
     var lastOffset: UInt64 = 0
     var size: UInt64
-    /// It is for a state with bad pages, which is served from until all of it is there.
+    /// The snapshot replaces a state with bad pages, which goes on serving until the whole snapshot has arrived.
     var replacesState = false
-    /// A stretch is with the disk.
+    /// A piece is being written to the disk.
     var isStaging = false
     /// All bytes are here; the state is being read into `machine`.
     var machine: (any StateMachine)?
     /// Tells this reading from another one, even of the same file.
     var loadNumber: UInt64 = 0
     var sessions: SessionTable?
-    /// Of them, as far as they are read.
+    /// The bytes of the sessions that have been read so far.
     var sessionBytes: [UInt8] = []
-    /// Of blocks read into them.
+    /// The bytes of all blocks that have been loaded so far.
     var loadedBytes = 0
     var lastHeard: Instant
     /// Where the state comes from, as its sender knows it.

@@ -6,9 +6,9 @@ package import Replication
 /// Rebuilds a group's state from a snapshot and the entries after it, without a node. It reaches the digests of the replicas.
 package struct LogReplay {
     package let machine: any StateMachine
-    /// Of the last entry that was applied. Nil before the group's first.
+    /// The mark of the last entry that was applied. Nil before the group's first.
     package private(set) var mark: SnapshotMark?
-    /// As the replicas have them configured.
+    /// These two must equal the replicas' settings, or the state or its digest would differ.
     package var maxKeptReplyBytes = NodeConfiguration.standardKeptReplyBytes
     package var snapshotBlockBytes = NodeConfiguration.standardSnapshotBlockBytes
     /// Called while a command runs on a thread of its own.
@@ -39,7 +39,7 @@ package struct LogReplay {
     /// The latest start of any node that has written to the group.
     package var lastRun: Run { self.sessions.sessions.map { OriginStream.nodeRun($0.run) }.max() ?? 0 }
 
-    /// As `NodeCore.stateDigest` gives it.
+    /// The state's digest, as `NodeCore.stateDigest` computes it.
     package func stateDigest(key: HashKey) -> Hash128 {
         self.sessions.digest(with: self.machine, at: self.mark?.time ?? WallTime(nanoseconds: 0), key: key)
     }

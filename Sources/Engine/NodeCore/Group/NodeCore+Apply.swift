@@ -9,7 +9,7 @@ extension NodeCore {
         guard let limit = group.applyLimit, group.halt == nil, group.crashGuard?.isInformed != false else { return }
         let commit = min(group.replica.applicableIndex, limit)
         var budget = 1 << 20
-        // A long read goes on first.
+        // A paused read must finish first, or it would see parts of two states.
         guard !group.isReadPaused else { return }
         self.call.budget = self.configuration.maxTurnWork
         while group.appliedIndex < commit {
@@ -29,7 +29,8 @@ extension NodeCore {
         }
     }
 
-    /// False where it is to be gone on with in a later turn: what is done is not done again, as with any retry.
+    /// Returns false if the entry must be continued in a later turn. Commands that are already applied are then skipped
+    /// as retries.
     private func apply(_ entry: Entry, to group: Group) -> Bool {
         invariant(entry.index == group.appliedIndex + 1, "\(group.id): \(entry.index) after \(group.appliedIndex)")
         invariant(entry.time >= group.appliedTime, "\(group.id): time goes back at \(entry.index)")
@@ -78,7 +79,7 @@ extension NodeCore {
         return true
     }
 
-    /// Those of the entry that is being applied: for this node's clients, and for those of nodes that keep no copy.
+    /// Passes on the notices of the entry that is being applied, to this node's clients and to nodes that keep no copy.
     private func takeNotices(of group: Group, for client: ClientID = 0, from origin: NodeID? = nil) {
         guard !self.call.notices.isEmpty else { return }
         group.host?.backlog.note(
@@ -87,8 +88,11 @@ extension NodeCore {
         self.giveNotices(of: group, for: client)
     }
 
-    /// Not of entries that were applied before: a state that is made anew says nothing twice.
-    /// - Parameter client: whose command it was, and who has no reply yet; 0: nobody's of this node.
+    /// Gives the notices to this node's clients. Those of entries that were applied before are dropped, so that a
+    /// rebuilt state announces nothing twice.
+    ///
+    /// - Parameter client: the sender of the command, if it is this node's client and still awaits its reply, or else
+    ///   0.
     func giveNotices(of group: Group, for client: ClientID) {
         guard !self.call.notices.isEmpty else { return }
         if group.hasClients, self.call.index > group.noticedIndex || client != 0 {
@@ -113,7 +117,8 @@ extension NodeCore {
         }
     }
 
-    /// What is left of a stream that ended with its primary's term is nothing to tell of: its node goes on in another one.
+    /// Reports a refused run. The rest of a stream that ended with its primary's term is not reported, because its node
+    /// simply continues in a new stream.
     private func noteRefusal(of node: NodeID, _ run: Run, by group: Group) {
         guard OriginStream.nodeRun(run) != OriginStream.nodeRun(group.sessions.run(of: node)) else { return }
         self.effects.events.append(.sessionRefused(group.id, node, run))
@@ -123,6 +128,7 @@ extension NodeCore {
         entry.payload.withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)
             (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
+            // A program that does not know the entry's version could compute another state, so it stops here.
             guard self.table.knows(self.call.version) else { return false }
             self.table.willApply(version: self.call.version)
             while !cursor.isAtEnd, let block = CommandsPayload.next(&cursor) {
@@ -150,7 +156,7 @@ extension NodeCore {
             if isOwn, expected < group.origin.firstUnapplied, self.call.index > group.noticedIndex {
                 self.proof.foundForgottenSession()
             }
-            // A guest does so when its next visit begins.
+            // A guest sends its commands again when its next visit begins, so its visit is ended.
             group.visitor(from: block.origin)?.isDismissed = true
         case .new(let at, var sequence, var commands):
             group.machine.announce(commands.rest, count: Int(block.end - sequence))
@@ -194,7 +200,8 @@ extension NodeCore {
             case .working: return false
             }
         }
-        // Below that its client had the reply, and the state went back since, to a snapshot.
+        // A sequence below `firstUnapplied` was answered before. It comes again because the state went back to a
+        // snapshot.
         let client =
             isOwn && sequence >= group.origin.firstUnapplied ? group.origin.applied(sequence, now: self.now) : nil
         self.takeNotices(of: group, for: client ?? 0, from: block.origin)

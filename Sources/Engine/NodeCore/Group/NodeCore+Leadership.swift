@@ -6,8 +6,7 @@ extension NodeCore {
         let role = group.replica.role
         let term = group.replica.term
         let leader = group.replica.leader?.node
-        // One's own leadership serves from the first commit of its term: before, it may not yet know what is committed.
-        // One that closes holes first serves nobody, and its own clients' writes enter no log meanwhile.
+        // A leader that is still filling holes in its log serves nobody, so no request is sent to it meanwhile.
         let served: (leader: NodeID, term: Term)? = group.replica.isRecovering ? nil : leader.map { ($0, term) }
         if served?.leader != group.servedBy?.leader || served?.term != group.servedBy?.term {
             (group.servedBy, group.isWatched) = (served, true)
@@ -16,7 +15,7 @@ extension NodeCore {
             group.bound.refusedUntil = nil
             group.bound.lacksDisksUntil = nil
             group.bound.toldAt = nil
-            // To whoever leads now, from the oldest without an outcome on.
+            // All requests without an outcome go to the new leader, oldest first.
             if served != nil { group.askAgain(ofNewLeader: true, now: self.now) }
         }
         if let served, self.roster.isWithinReach(served.leader) {
@@ -24,6 +23,7 @@ extension NodeCore {
         } else if group.unservedSince == nil {
             group.unservedSince = self.now
         }
+        // Dropping the queue loses nothing, because each origin keeps its commands and sends them to the next leader.
         if role != .leader, !group.queue.isEmpty || !group.sessionsAsked.isEmpty {
             group.queue.removeAll(keepingCapacity: true)
             group.queuedBytes = 0

@@ -2,12 +2,13 @@ package import Replication
 
 /// How far a state's time follows the clocks of a majority.
 package struct ClockRules: Sendable {
-    /// So far at once, and farther once they have been there for so long.
+    /// The state's time jumps forward by up to `leap` at once. It follows a larger jump only when the majority's clocks
+    /// have stayed ahead for `patience`.
     package var leap = Nanoseconds.seconds(1)
     package var patience = Nanoseconds.seconds(60)
     /// A cache goes back to clocks that no leader saw stepping back only once they have agreed for so long.
     package var patienceWithoutStep = Nanoseconds.seconds(15 * 60)
-    /// While it is ahead of them it runs slower by one part of so many.
+    /// While the state's time is ahead of the majority's clocks, it runs slower by one part in this many.
     package var slowing: UInt64 = 10
 
     package init() {}
@@ -31,7 +32,7 @@ struct StateClock {
     private var correction = CorrectedClock.Correction()
     private(set) var at = Instant(nanoseconds: 0)
     private var behindSince: Instant?
-    /// Where its latest jump forward ended, as an entry's time. The first reading of a majority is a jump too.
+    /// Where the latest jump forward ended, as an entry's time. The first reading of a majority counts as a jump.
     private(set) var jumpedTo = WallTime(nanoseconds: 0)
     private(set) var jumpedAt = Instant(nanoseconds: 0)
     /// A jump whose time this node has given to entries, but that it could not log yet.
@@ -39,7 +40,7 @@ struct StateClock {
     /// A majority's clocks have been read. Until then the time may be that of an old entry, or near zero.
     private(set) var isSet = false
 
-    /// The year 2262, where a kernel's clock ends. What is said to be later is no clock's reading.
+    /// The year 2262, where a kernel's clock ends. A later time cannot be a real reading, and is ignored.
     private static let latest = UInt64(Int64.max)
 
     /// The time that an entry of this moment has.
@@ -58,7 +59,7 @@ struct StateClock {
         return true
     }
 
-    /// - Parameter reached: by the clocks of a majority; nil where too few are known.
+    /// - Parameter reached: the time that a majority's clocks have reached, or nil if too few clocks are known.
     mutating func advance(to now: Instant, reached: WallTime?, by rules: ClockRules) {
 
         let elapsed = now - self.at
@@ -85,7 +86,8 @@ struct StateClock {
         self.time = max(self.time, reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
     }
 
-    /// An entry has this time: whoever leads next goes on from there.
+    /// Advances to an entry's time if that is later, so that the time does not go back when this node leads next.
+    ///
     /// - Precondition: the clock was advanced in this turn.
     mutating func follow(_ time: WallTime) { self.time = max(self.time, self.correction.time(at: time)) }
 }
@@ -94,7 +96,7 @@ struct StateClock {
 struct PeerClock {
     /// A reading that is behind the earlier ones by less than this may only have been slow to arrive.
     private static let longestDelay = Nanoseconds.milliseconds(250)
-    /// Such readings set the estimate back by at most one part of so many of the time that passes.
+    /// Such readings set the estimate back by at most one part in this many of the time that passes.
     private static let slowing: UInt64 = 100
 
     private var wall = WallTime(nanoseconds: 0)
@@ -113,7 +115,7 @@ struct PeerClock {
         self.at = instant
     }
 
-    /// Its reading at `now`; 0 where it was not heard for long.
+    /// The estimate of the peer's clock at `now`, or 0 if the peer has not been heard for 10 s.
     func reading(at now: Instant) -> UInt64 {
         self.at.nanoseconds > 0 && now - self.at < .seconds(10) ? self.wall.nanoseconds &+ (now - self.at) : 0
     }

@@ -32,7 +32,9 @@ final class Visitor {
         self.state = state
     }
 
-    /// It takes less than there is for it.
+    /// Whether over 16 MiB wait to be sent to the guest. A slow guest must not fill the leader's memory with replies,
+    /// so it then gets no further reports, and an answer that exceeds the limit ends its visit. The guest asks for the
+    /// rest in its next visit.
     var isBehind: Bool { self.channel.unsentBytes > 16 << 20 }
 }
 

@@ -4,13 +4,14 @@ import Replication
 /// What became of a request that was not refused.
 package enum Admission: Sendable {
     case accepted
-    /// It waits for room. `Reply.Outcome.admitted` or `.refused` follows, and until then its client must send nothing else.
+    /// The request waits for room. `Reply.Outcome.admitted` or `.refused` follows, and until then its client must send
+    /// nothing else.
     case queued
 }
 
 /// Requests that found their window or the log full. Each client has at most one here.
 struct AdmissionQueue {
-    /// First in, first out. Reads have a lane of their own, because a full log does not stop them.
+    /// A first-in, first-out line of requests. Reads have a lane of their own, because a full log does not stop them.
     struct Lane: Equatable {
         let group: GroupID
         let kind: RequestKind
@@ -29,7 +30,7 @@ struct AdmissionQueue {
     private let maxBytes: Int
     private var bytes = 0
     private var requests: [ClientID: Request] = [:]
-    /// Only lanes in which a request waits.
+    /// The waiting clients of each lane, oldest first. A lane is removed when it becomes empty.
     private var order: [(lane: Lane, clients: Deque<ClientID>)] = []
 
     init(maxBytes: Int) { self.maxBytes = maxBytes }

@@ -15,10 +15,11 @@ struct AwaitedTime {
     /// The end of the log at the second try.
     private var logEnd: LogIndex?
 
-    /// It depends on the applied index alone, which stays while a try is paused.
+    /// Whether the state has advanced since the last try. The answer depends on the applied index alone, which does not
+    /// change while a try is paused.
     func isWorthTrying(at applied: LogIndex) -> Bool { self.triedAt.map { applied > $0 } ?? true }
 
-    /// Whether the state's time holds, whatever this node takes the present to be.
+    /// Whether the read must go by the state's time, whatever this node's clock says.
     func isSettled(at applied: LogIndex) -> Bool { self.logEnd.map { applied > $0 } ?? false }
 
     /// - Returns: whether to ask for a time entry.

@@ -3,10 +3,12 @@ import DequeModule
 import Formats
 package import Replication
 
-/// Requests of clients. Commands of one connection take effect in the order sent: a read waits until the connection's
-/// earlier writes are applied, a write until its earlier reads are answered; a run of either kind goes at full speed.
-/// So a read that has no answer may always be asked again. Reads between two writes go with the second
-/// (`NodeCore+AttachedReads.swift`).
+/// Takes clients' requests, and delivers their replies.
+///
+/// The commands of one connection take effect in the order sent. A read waits until the connection's earlier writes are
+/// applied, and a write until its earlier reads are answered. So an unanswered read can always be repeated without
+/// seeing a later write of its client. Requests of the same kind do not wait for each other, and reads between two
+/// writes travel with the second (`NodeCore+AttachedReads.swift`).
 package final class ClientDesk: CorePart {
     private let book: IncidentBook
     private let proof: DiskProof
@@ -38,7 +40,8 @@ package final class ClientDesk: CorePart {
         }
     }
 
-    /// To be called before any command can enter the new log, which uses the lost indexes again:
+    /// Makes waiting commands forget the log indexes that they refer to, after a rollback. This must happen before any
+    /// of them can enter the new log, which uses the lost indexes again:
     ///
     /// 1. A client watches a key at index 140. The next primary's log ends at 100.
     /// 2. Another client writes the key at 102. By its index, that write came before the watch.
@@ -50,7 +53,8 @@ package final class ClientDesk: CorePart {
         self.admission.amend(for: group.id) { state.forgetIndexes(in: $0) }
     }
 
-    /// The client is gone. What was admitted still takes effect; nobody wants the replies.
+    /// Forgets a client that has disconnected. Its writes that have started still take effect, but their replies are
+    /// dropped.
     package func closed(_ client: ClientID) {
         self.admission.remove(client)
         guard let slot = self.clients.remove(client) else { return }
@@ -72,8 +76,9 @@ package final class ClientDesk: CorePart {
         }
     }
 
-    /// Hands a reply over, and lets what waited for it go on.
-    /// - Parameter kind: nil: of a read that went with a write.
+    /// Hands a reply over, and starts the client's requests that waited for it.
+    ///
+    /// - Parameter kind: nil for a read that was attached to a write.
     func deliver(
         _ bytes: UnsafeRawBufferPointer, to client: ClientID, of kind: RequestKind?, index: LogIndex,
         outcome: Reply.Outcome = .answered
@@ -105,7 +110,7 @@ package final class ClientDesk: CorePart {
             }
             let request = self.clients.removeFirstHeld(of: client)
             guard let group else {
-                // Dropped meanwhile.
+                // The space was dropped while the request was held.
                 let outcome: Reply.Outcome = first.kind == .write ? .notWritten : .notRead
                 self.reply(UnsafeRawBufferPointer(start: nil, count: 0), to: client, outcome)
                 continue
@@ -117,7 +122,7 @@ package final class ClientDesk: CorePart {
         }
     }
 
-    /// It waited for too long, and has not left this node.
+    /// Refuses a held write that has waited too long. It never left this node, so it is certain not to take effect.
     private func refuseFirstHeld(of client: ClientID) {
         guard let first = self.clients.firstHeld(of: client) else { return }
         self.service.failed(client, in: first.group)
@@ -127,7 +132,7 @@ package final class ClientDesk: CorePart {
 
     /// Hands over what became of a request that the state machine did not answer.
     func deliver(_ outcome: Reply.Outcome, to client: ClientID, of kind: RequestKind?) {
-        // A guest refuses every read of pages, which sends the session on to a copy.
+        // A guest refuses every read of pages, to send the session on to a copy. That is no failure of the service.
         if kind != .wait, let group = self.clients[client]?.group,
             kind == .write || self.table.guests[group]?.paged == nil
         {
@@ -138,7 +143,7 @@ package final class ClientDesk: CorePart {
 
     private static let patienceForLeader = Nanoseconds.seconds(3)
 
-    /// The age of a request counts only time in which this node ran:
+    /// Takes a pause of this node off the age of its requests. Otherwise they would all time out at once:
     ///
     /// 1. A laptop with the whole cluster and its clients on it sleeps for an hour.
     /// 2. It wakes. What was under way is an hour old, and nothing has happened to it.
@@ -160,7 +165,7 @@ package final class ClientDesk: CorePart {
     func expireRequests(of group: Entrance) {
         self.measure(at: group)
         var given: [(ClientID, Bool, reads: Int)] = []
-        // Where no leader was within reach for long, there is nothing to wait for.
+        // If no leader has been within reach for long, requests fail without waiting for their timeout.
         let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
         let limit = self.configuration.requestTimeout
         group.origin.expire(
@@ -173,7 +178,7 @@ package final class ClientDesk: CorePart {
         }
         self.expireTurns(of: group, isLeaderLost: isLost)
         func isOld(_ batch: ReadQueue.Batch) -> Bool {
-            // With its index a read is as good as answered, when what stands before that is applied.
+            // A read that has its index only waits for the log to be applied that far, so it gets more time.
             self.now - batch.created >= (batch.index != nil ? 4 * limit : isLost ? 0 : limit)
         }
         if group.isReadPaused, let batch = group.reads.batches.first, isOld(batch) {
@@ -181,14 +186,14 @@ package final class ClientDesk: CorePart {
             group.isReadPaused = false
         }
         while let batch = group.reads.batches.first, isOld(batch) { self.refuseOldestReads(at: group) }
-        // What waits at this node, where it leads, is not lost.
+        // Ask a remote leader how much of the stream has arrived. Commands in this node's own queue cannot be lost.
         if let served = group.servedBy, served.leader != self.configuration.me.node,
             self.roster.isWithinReach(served.leader),
             let question = group.origin.question(now: self.now, limit: .seconds(1))
         {
             self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: question))))
         }
-        // A guest's visit loses nothing without ending.
+        // Ask again for read indexes that are overdue. A guest need not: its visit loses no message without ending.
         for batch in group.reads.batches where group.copy != nil {
             if batch.ticket != 0, batch.index == nil, self.now - batch.asked > self.roster.patienceForAnswer {
                 batch.ticket = 0
@@ -200,7 +205,7 @@ package final class ClientDesk: CorePart {
         notice.withUnsafeBytes { self.reply($0, to: client, .notice(group)) }
     }
 
-    /// The space is dropped: what was under way for its clients is answered.
+    /// Answers all requests under way, because the space has been dropped.
     func abandonRequests(at group: Entrance) {
         group.origin.abandon { client, mayTakeEffect, reads in
             for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }
@@ -223,17 +228,17 @@ package final class ClientDesk: CorePart {
             queued: queued.map { Instant(nanoseconds: $0.deadline.nanoseconds - self.configuration.requestTimeout) })
     }
 
-    /// An answer would tell the reader that the pages which it has are current.
+    /// Refuses a guest's reads of a paged state. An answer would tell the reader that its own pages are current.
     func refuseReads(ofPagesAt guest: Guest) {
         while !guest.reads.batches.isEmpty { self.refuseOldestReads(at: guest) }
     }
 
-    /// They leave the queue first, as a reply can let another read in.
+    /// Refuses the oldest batch of reads. The batch leaves the queue first, because a reply can let another read in.
     private func refuseOldestReads(at group: Entrance) {
         for client in group.reads.abandonFirst() { self.deliver(.notRead, to: client, of: .read) }
     }
 
-    /// How many held reads of a client may go with the write behind them; nil: none now.
+    /// How many of the client's held reads may be attached to the write behind them, or nil if none may now.
     private func readsToAttach(of id: ClientID, in group: Group) -> Int? {
         guard let client = self.clients[id], client.group == group.id, client.reads == 0, !client.isWaiting,
             !group.isLeaving
@@ -241,8 +246,8 @@ package final class ClientDesk: CorePart {
         return client.held.readsBeforeWrite(in: group.id) { group.machine.isQuick($0) }
     }
 
-    /// A snapshot took the place of the write behind them: the state that they were to see is gone, and a later one would show
-    /// the client its own later writes.
+    /// Refuses the reads that were attached to a write whose effect arrived in a snapshot. The state that they were to
+    /// see is gone, and the present one would show the client its own later writes.
     func refuseReads(before sequence: UInt64, in group: Entrance) {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
         self.effects.marks.reach(.readsOvertakenBySnapshot)
@@ -264,7 +269,7 @@ package final class ClientDesk: CorePart {
 /// 2. All four go into the stream and the log at once. What comes after them, be it of a few bytes, waits until 52 MB are on the
 ///    disks of a majority.
 ///
-/// Whose turn it is not waits at its client, with what that client sent behind it.
+/// A write that must wait is held with its client's requests, and so is everything that the client sent after it.
 extension ClientDesk {
     /// Writes of 1 MiB or more may have this many bytes in flight, but a single one may be larger. Further ones wait
     /// their turn, and smaller writes overtake them.
@@ -277,7 +282,8 @@ extension ClientDesk {
         return others == 0 || others + bytes <= Self.maxLargeBytes
     }
 
-    /// The client's first held request is a large write. It has as long as it would have had in the stream.
+    /// Puts a client in line whose first held request is a large write. It gets the timeout that it would have had in
+    /// the stream.
     private func awaitTurn(of client: ClientID, in group: Entrance) {
         guard !group.largeWrites.contains(where: { $0.client == client }) else { return }
         let until = self.now + self.configuration.requestTimeout
@@ -285,7 +291,7 @@ extension ClientDesk {
         group.largeWrites.append((client, until + UInt64(bytes) * OriginStream.allowancePerByte))
     }
 
-    /// After anything that may have ended one.
+    /// Starts the large writes whose turn has come. Call it after anything that may have finished one.
     func giveTurns(in group: Entrance) {
         while let first = group.largeWrites.first {
             if let bytes = self.clients[first.client]?.held.firstBytes, !self.hasTurn(bytes, in: group) { return }
@@ -296,7 +302,7 @@ extension ClientDesk {
 
     private func expireTurns(of group: Entrance, isLeaderLost: Bool) {
         while let first = group.largeWrites.first, isLeaderLost || self.now >= first.until {
-            // Replies come in the order sent.
+            // Replies must go out in the order of the requests, so the refusal waits for the client's earlier ones.
             if let client = self.clients[first.client], client.writes > 0 || client.reads > 0 { return }
             group.largeWrites.removeFirst()
             self.refuseFirstHeld(of: first.client)
@@ -321,7 +327,8 @@ extension ClientDesk {
         self.effects.wantsTurn = true
     }
 
-    /// Members of the group that hold an entry durably, as the leader knows. Somebody waits until there are more.
+    /// How many voters hold the entry durably, as far as this leader knows. It also hastens the entry's replication,
+    /// because a client is waiting for it.
     func countCopies(of index: LogIndex, in group: Group) -> Int {
         if group.replica.hasten(nil, through: index) { self.effects.wantsTurn = true }
         var count = 0
@@ -333,7 +340,7 @@ extension ClientDesk {
         if self.waits.answer(ticket, copies: copies) { self.finishWaits() }
     }
 
-    /// Looks again at who holds what; asks the leader at most every 2 ms.
+    /// Counts the copies for each WAIT again. A follower asks the leader, at most every 2 ms.
     func considerWaits() {
         guard !self.waits.all.isEmpty else { return }
         for at in self.waits.all.indices {
@@ -342,7 +349,8 @@ extension ClientDesk {
             if let group = group.copy, group.isLeader {
                 self.waits.count(at, copies: self.countCopies(of: wait.index, in: group))
             } else if let served = group.servedBy, self.now - wait.asked > .milliseconds(2) {
-                // A copy learns of lost writes from the first entry of the leader's term.
+                // A copy learns of lost writes from the first entry of the leader's term. Asking before it has applied
+                // that could count the copies of another entry at the same index.
                 if let copy = group.copy, !copy.hasState || copy.appliedPosition.term < served.term { continue }
                 let ticket = self.waits.ask(at, now: self.now)
                 self.effects.messages.append(

@@ -7,7 +7,7 @@ struct ClientRequests {
     /// The total of requests that wait for earlier ones of the same client.
     private(set) var held = (count: 0, bytes: 0)
 
-    /// A run of requests or replies looks its client up once.
+    /// The client that was looked up last, which saves a lookup for each of its consecutive requests or replies.
     private var latest: (id: ClientID, client: Client)?
 
     subscript(client: ClientID) -> Client? { self.clients[client] }
@@ -76,7 +76,7 @@ struct ClientRequests {
         for client in self.clients.values { client.held.amend(for: group, change) }
     }
 
-    /// The group may have lost writes that this node has acknowledged.
+    /// Notes that the group may have lost writes that this node has acknowledged, so that WAIT does not vouch for them.
     func doubtWrites(in group: GroupID) {
         for client in self.clients.values {
             if client.group == group { client.written.doubt() } else { client.writtenElsewhere[group]?.doubt() }
@@ -91,18 +91,18 @@ struct ClientRequests {
 
 /// A client's connection, as far as the order of its requests goes.
 final class Client {
-    /// Where its requests under way go. Those for another group wait for their answers, so replies and effects keep their
-    /// order.
+    /// The group of the client's requests under way. Requests for another group wait until those are answered, so that
+    /// replies and effects keep their order.
     var group = GroupID.default
-    /// In the stream and not yet applied.
+    /// The number of writes that are in the stream and not yet applied.
     var writes = 0
-    /// In the read queue and not yet answered.
+    /// The number of reads that are in the read queue and not yet answered.
     var reads = 0
     var isWaiting = false
-    /// In `group`.
+    /// The writes in `group` that a WAIT would be about.
     fileprivate(set) var written = AwaitedWrites()
     fileprivate var writtenElsewhere: [GroupID: AwaitedWrites] = [:]
-    /// Waits for its earlier requests of the other kind.
+    /// The requests that wait for earlier ones of another kind, or for another group.
     var held = HeldRequests()
 
     fileprivate func start(_ kind: RequestKind, in group: GroupID) {
@@ -163,8 +163,8 @@ struct HeldRequests {
         if kind == .write { self.writes += 1 }
     }
 
-    /// How many reads stand before the first write, where nothing else does; nil where no write has come yet, or one of the
-    /// reads is not quick.
+    /// The number of reads before the first write. Nil if no write is held, if any other request stands before it, or
+    /// if one of the reads is not quick.
     func readsBeforeWrite(in group: GroupID, _ isQuick: (UnsafeRawBufferPointer) -> Bool) -> Int? {
         guard self.writes > 0, let at = self.requests.firstIndex(where: { $0.kind != .read || $0.group != group }),
             self.requests[at].kind == .write, self.requests[at].group == group

@@ -1,7 +1,7 @@
 package import Formats
 package import Replication
 
-/// The clients' commands in an entry, for whoever looks at one that was cut off.
+/// Lists the clients' commands in entries, for the inspection of entries that were cut off.
 package enum CommandList {
     package struct Command: Sendable {
         package var origin: NodeID
@@ -9,11 +9,11 @@ package enum CommandList {
         package var sequence: UInt64
         package var bytes: [UInt8]
 
-        /// Of the node; `run` names one of its streams.
+        /// The run of the origin node. `run` names one of that run's streams.
         package var nodeRun: Run { OriginStream.nodeRun(self.run) }
     }
 
-    /// Those of a file of the quarantine, in order. A command that reached the log twice is there once.
+    /// The commands of a quarantine file, in order. A command that reached the log twice is listed once.
     package static func commands(of entries: [Quarantine.Record]) -> [(entry: Quarantine.Record, command: Command)] {
         var seen: Set<[UInt64]> = []
         return entries.flatMap { entry in

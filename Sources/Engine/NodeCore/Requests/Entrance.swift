@@ -6,7 +6,7 @@ import Replication
 /// where it has none that could answer, at a `Guest`.
 class Entrance {
     final let id: GroupID
-    /// A guest's stays empty: it is asked only what can be told of a command by itself.
+    /// The group's state. A guest's stays empty, and is asked only what can be told from a command alone.
     final var machine: any StateMachine {
         didSet {
             self.stateVersion += 1
@@ -17,9 +17,9 @@ class Entrance {
             self.describing = self.machine as? any DescribingState
         }
     }
-    /// The same, where it lies on the disk.
+    /// `machine`, if its state lies in pages on the disk.
     final private(set) var paged: (any PagedState)?
-    /// The same, if it is a cache.
+    /// `machine`, if it is a cache.
     final private(set) var evicting: (any EvictingState)?
     final private(set) var clocked: (any ClockedState)?
     final private(set) var describing: (any DescribingState)?
@@ -27,9 +27,9 @@ class Entrance {
     final var quota: Int?
     /// See `Space.diskQuota`.
     final var diskQuota: Int?
-    /// Counts the states that took the place of one before.
+    /// Counts how often `machine` was replaced.
     final private(set) var stateVersion: UInt64 = 0
-    /// Has a part in the next turn.
+    /// Whether the group has work to do in the next turn.
     final var isDue = true {
         didSet { if self.isDue, !oldValue, let group = self.copy { group.agenda?.add(group) } }
     }
@@ -37,12 +37,13 @@ class Entrance {
     /// This node's own commands.
     final var origin: OriginStream
     final var reads = ReadQueue()
-    /// A read has paused, or is worked on: it goes on before anything else.
+    /// A read has paused, or is being worked on elsewhere. No entry is applied until it ends, so that it sees one
+    /// state.
     final var isReadPaused = false
     /// Clients whose next request is a large write that waits for its turn, and until when; oldest first.
     final var largeWrites: Deque<(client: ClientID, until: Instant)> = []
 
-    /// (leader, term) that the stream's blocks were last sent to.
+    /// The leader to which requests go, with its term. Nil if no leader that serves is known.
     final var servedBy: (leader: NodeID, term: Term)?
     /// For `ServiceWatch`: who served last, whether each turn is to look, and when a long command has run.
     final var lastServed: (leader: NodeID, term: Term)?
@@ -58,11 +59,11 @@ class Entrance {
     /// Commands are not sent again until the catalog knows that they had no answer (`TailKeeper`).
     final var awaitsStreamEnd = false
     final var bound = LogBound()
-    /// Of the writes that came in at this node.
+    /// The shortage of room that writes through this node have met.
     final var shortage = RoomShortage()
     /// Since when fewer copies are there than writes need.
     final var shortSince: Instant?
-    /// Of a database: the version of its placement at which each node has said that it has no SQL sessions.
+    /// For a database: the version of its placement at which each node has said that it has no SQL sessions.
     final var drained: [NodeID: UInt64] = [:]
 
     init(id: GroupID, machine: any StateMachine, origin: OriginStream) {
@@ -78,7 +79,7 @@ class Entrance {
     /// The replica that answers here; nil at a guest.
     var copy: Group? { nil }
 
-    /// All that is under way at the other one goes on here.
+    /// Takes over all requests that are under way at `other`.
     final func takeRequests(of other: Entrance) {
         if other.isReadPaused { other.machine.abandonRead() }
         other.isReadPaused = false
@@ -90,7 +91,7 @@ class Entrance {
         self.isDue = true
     }
 
-    /// What has no answer goes out again: commands and reads.
+    /// Sends the unanswered commands and reads again.
     final func askAgain(ofNewLeader isNew: Bool, now: Instant) {
         if self.origin.state == .opening { self.origin.state = .closed }
         self.origin.resend(toNewLeader: isNew, now: now)

@@ -17,6 +17,7 @@ extension NodeCore {
         let lane = AdmissionQueue.Lane(group: id, kind: kind)
         do throws(Refusal) {
             try self.check(kind, command, in: group)
+            // A request that can wait must not overtake those that are already queued.
             if !self.desk.admission.isEmpty, mayWait, self.desk.admission.first(in: lane) != nil { throw .busy }
         } catch {
             guard mayWait, error.isLackOfRoom, self.desk.admission.hasRoom(for: command.count) else {
@@ -53,7 +54,8 @@ extension NodeCore {
         do throws(Refusal) {
             guard let group = self.table.entrance(request.lane.group) else { throw .unknownGroup }
             try self.check(request.lane.kind, command, in: group)
-            // There is room, but this node may have been frozen, and the client may have tried another since.
+            // An overdue request is refused even if there is room now. This node may have been frozen, and the client
+            // may have gone on at another node, whose newer writes this request would overwrite.
             guard !isOverdue else { throw .busy }
             self.desk.reply(nothing, to: request.client, .admitted)
             self.desk.accept(request.lane.kind, command, from: request.client, in: group)
@@ -71,7 +73,8 @@ extension NodeCore {
         return true
     }
 
-    /// A client's mistake counts for nothing, and neither does a window that is full for a moment.
+    /// Counts a refusal against the service's health. A client's mistake does not count, and neither does a window that
+    /// is full for a moment.
     private func note(_ refusal: Refusal, of client: ClientID, in group: Entrance, isOverdue: Bool = false) {
         let service = self.desk.service
         guard !isOverdue else { return service.failed(client, in: group.id) }
@@ -106,8 +109,8 @@ extension NodeCore {
         }
     }
 
-    /// Delivered as an integer reply once `replicas` nodes other than one hold the client's earlier writes durably, or in
-    /// time with as many as do. 0 milliseconds: no limit.
+    /// Submits a WAIT. It is answered with a count once `replicas` nodes, besides the first, hold the client's earlier
+    /// writes durably, or at the timeout with as many as do. A timeout of 0 means no limit.
     package func wait(
         replicas: Int, timeoutMilliseconds: UInt64, from client: ClientID, in group: GroupID = .default
     ) throws(Refusal) {
@@ -128,6 +131,6 @@ extension NodeCore {
 }
 
 extension Refusal {
-    /// Such a refusal usually ends within moments.
+    /// Whether the refusal usually ends within moments, so that the request is worth queueing.
     fileprivate var isLackOfRoom: Bool { self == .busy || self == .logFull }
 }

@@ -5,14 +5,16 @@ import Replication
 ///
 /// 1. A client sends INCR a, TTL a, INCR b, TTL b, ... in one pipeline. Were each read to wait for the write before it, and each
 ///    write for the read, every pair would cost a round.
-/// 2. INCR b enters the log after TTL a has come in. So what was acknowledged before is in the state that INCR b finds.
+/// 2. Instead, TTL a is attached to INCR b, which enters the log after TTL a has arrived. So the state that INCR b
+/// finds has every write that was acknowledged before the read, as linearizability requires.
 ///
-/// Log, sessions and digests know nothing of them. The last reads of a pipeline, and long ones, go by the read index.
+/// Attached reads appear in no log, session or digest. The last reads of a pipeline, and long ones, use a read index.
 extension NodeCore {
-    /// - Parameter sequence: of this node's own command that is about to be applied.
+    /// - Parameter sequence: the sequence of this node's own command that is about to be applied.
     func answerReads(before sequence: UInt64, in group: Group) {
         guard let (client, commands) = group.origin.takeReads(before: sequence) else { return }
-        // To the end, whatever it takes: the write cannot wait for another turn. It counts all the same.
+        // The reads run without a budget, because the write cannot wait for another turn. Their work is charged
+        // afterwards.
         let budget = self.call.budget
         self.call.budget = .max
         for command in commands {

@@ -4,18 +4,19 @@ import Replication
 
 /// Writes on their way from the origin's stream into the leader's log.
 extension NodeCore {
-    /// The blocks of this turn, and those that a new leader must be sent again.
+    /// Passes the stream's unsent blocks to the leader, after opening the stream's session if necessary.
     func sendOrQueue(_ group: Entrance) {
         group.origin.seal(now: self.now)
-        // A run that is not noted could be begun a second time, and its session with it.
-        // And what no connection takes has not left this node: it may still end as "nothing was written".
+        // Nothing is sent until this run is proven. Otherwise its number could be used a second time, and two streams
+        // would share one session. Nor is anything sent to a leader out of reach: a command that has never left this
+        // node can still be refused with the certain answer "nothing was written".
         guard let served = group.servedBy, self.proof.identity.isProven, self.roster.isWithinReach(served.leader),
             !self.outages.bars(group), !group.awaitsStreamEnd
         else { return }
         let me = self.configuration.me.node
         switch group.origin.state {
         case .closed:
-            // Of a space that nobody uses here the run opens no session.
+            // A session is opened only when needed, so that a space without clients on this node gets none.
             let isAlwaysUsed = group.id <= .default && group.copy.map { $0.placement == nil } ?? false
             guard isAlwaysUsed || group.origin.hasUnsent else { return }
             group.origin.state = .opening
@@ -47,8 +48,8 @@ extension NodeCore {
 
     /// Puts the blocks that wait into entries.
     ///
-    /// While an entry of ours is neither durable here nor committed, more blocks gather for the next: on a busy node few
-    /// large entries cost far less than many small ones, and an idle one waits for nothing.
+    /// While this leader's last entry is neither durable here nor committed, blocks gather for the next. On a busy
+    /// node, a few large entries cost far less than many small ones. An idle node waits for nothing.
     func proposeQueued(_ group: Group) {
         guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
             !self.table.awaitsClocks(of: group), !self.peerWatch.clocks.awaitsCorrection(of: group)
@@ -78,17 +79,17 @@ extension NodeCore {
             let isIdle =
                 group.persistedIndex >= group.proposedIndex || group.replica.commitIndex >= group.proposedIndex
             guard isIdle || group.queuedBytes >= 256 << 10 else { return }
-            // What the entry's limit counts depends on its version.
+            // The version must be known first, because it decides what the entry's memory limit counts.
             self.table.learnVersion(fromLogOf: group)
             guard let room = self.memory.makeRoom(in: group) else { return group.awaitsRoom = true }
-            // The last entry may exceed the log's limit, so it must be small beside that.
+            // The last entry may exceed the log's limit, so an entry must be small compared with that limit.
             let maxBytes = min(OriginStream.maxBlockBytes, self.configuration.maxLogBytes / 2)
             var memory = 0
             var size = 0
             var count = 0
             for block in group.queue {
                 let bytes = block.commands.count + CommandsPayload.blockHeaderBytes
-                // A large one has an entry to itself.
+                // The first block is always taken, so a large block gets an entry to itself.
                 guard count == 0 || size + bytes <= maxBytes else {
                     self.effects.marks.reach(.batchCutForLog)
                     break

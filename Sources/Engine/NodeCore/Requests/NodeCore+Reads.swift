@@ -9,7 +9,7 @@ extension NodeCore {
         guard group.servedBy != nil, !self.outages.bars(group), let at = group.reads.unasked, group.reads.asked < 2
         else { return }
         let ticket = self.turn.nextTicket()
-        // Each guest's have a batch of their own, and one round serves them all.
+        // Each guest's reads have a batch of their own, and one round serves all batches.
         for at in at..<(group.host == nil ? at + 1 : group.reads.batches.count)
         where group.reads.batches[at].ticket == 0 && group.reads.batches[at].index == nil {
             group.reads.batches[at].ticket = ticket
@@ -30,7 +30,8 @@ extension NodeCore {
         }
     }
 
-    /// False where the item at `batch.next` needs a later time than the state's, or the next turn.
+    /// Answers the batch's reads. Returns false if the one at `batch.next` needs a later time than the state's, or
+    /// another turn.
     private func serve(_ batch: ReadQueue.Batch, _ queries: UnsafeRawBufferPointer, in group: Group) -> Bool {
         let machine = group.machine
         let isAnnounced = batch.next < batch.items.count && machine.wantsReadsAnnounced
@@ -85,7 +86,7 @@ extension NodeCore {
                 group.isReadPaused = true
                 return false
             case .needsTime where self.commitsNothing(group):
-                // Nobody would give it one, and others wait behind it.
+                // No entry can be committed to advance the time, and other reads wait behind this one. So it fails.
                 batch.awaitedTime = AwaitedTime()
                 batch.next += 1
                 group.reads.answered(1)
@@ -107,7 +108,7 @@ extension NodeCore {
         self.disks.lacksDisks(group) || group.replica.strategy.isAppointed && self.disks.lacksCopies(group)
     }
 
-    /// Of handing a reply on.
+    /// The work that is charged for handing over a reply, besides its bytes.
     private static let readWork = 256
 
     func askForTime(_ group: Group) {

@@ -5,19 +5,21 @@ import Replication
 /// This run's stream of commands into one group: gives each its sequence, keeps it until its outcome is known, and sends
 /// it again, in order and unchanged, to whoever leads next.
 ///
-/// A sequence that has left this node is never skipped: a gap would stop the stream for ever. Nor does it change its content,
-/// except after a rollback (`amend`), and where its client was told that the outcome is unknown: it then becomes void.
+/// A sequence that has left this node is never skipped, because a gap would stop the stream for ever. Its content
+/// changes in only two cases. One is a rollback (`amend`). The other is that its client was told that the outcome is
+/// unknown: the command then becomes void, for this reason:
 ///
 /// 1. B is cut off. Its client writes OLD, and is told after 5 s that nobody knows whether that took effect.
 /// 2. Somebody else writes NEW, which is acknowledged.
 /// 3. The cut heals, and B sends again what has no outcome. Were that OLD, it would take effect over NEW.
 ///
-/// Of the two contents the one that stands first in the log counts, so what was not there when the void comes never will be.
+/// Whichever of the two contents comes first in the log counts. So once the void is applied, the original command can
+/// never take effect.
 struct OriginStream {
     enum State {
         /// The group does not know this run yet.
         case closed
-        /// It was asked to.
+        /// The leader has been asked to open this run's session.
         case opening
         case open
     }
@@ -27,15 +29,15 @@ struct OriginStream {
         var count: UInt32
         var commands: [UInt8]
         var created: Instant
-        /// That it may take longer than others, for the bytes up to its end.
+        /// Extra time before the block times out, in proportion to the bytes that were outstanding up to its end.
         var allowance: Nanoseconds
         var isSent = false
-        /// Leaders that went with it under way.
+        /// How often the leader has changed since the block was sent.
         var leadersLost = 0
         var answeredUnknown = false
-        /// Who got that answer, by sequence. A crash note still names them.
+        /// The clients that were told "unknown", by sequence. They are kept so that a crash note can still name them.
         var formerClients: [UInt64: ClientID] = [:]
-        /// What its commands' replies are expected to have, where they may be large.
+        /// The expected bytes of those of its commands' replies that may be large.
         var replyBytes = 0
     }
 
@@ -48,11 +50,11 @@ struct OriginStream {
     private var building: [UInt8] = []
     private var buildingCount: UInt32 = 0
     private var buildingReplyBytes = 0
-    /// Not yet applied here. Contiguous in sequence; the first may be applied in part.
+    /// The blocks that are not yet applied here. Their sequences are contiguous, and the first may be partly applied.
     private var blocks: Deque<Block> = []
     /// Position in `blocks` of the first that the present leader was not sent.
     private var unsent = 0
-    /// Of the blocks before.
+    /// The sum of `replyBytes` of the blocks before `unsent`.
     private var sentReplyBytes = 0
     /// Whose command each sequence is, from `firstUnapplied` on; 0 where nobody waits any longer.
     private var waiting: Deque<ClientID> = []
@@ -72,12 +74,12 @@ struct OriginStream {
     /// Some commands have left this node and have no outcome.
     var hasSent: Bool { self.blocks.contains(where: \.isSent) }
     var isEmpty: Bool { self.waiting.isEmpty }
-    /// Who waits for this command, if it is the next to be applied; else 0.
+    /// The client that sent this command, if it is the next to be applied, and otherwise 0.
     func client(ofNext sequence: UInt64) -> ClientID {
         guard sequence == self.firstUnapplied, let client = self.waiting.first else { return 0 }
         return client != 0 ? client : self.blocks.first?.formerClients[sequence] ?? 0
     }
-    /// When the oldest command arrived that such a client waits for.
+    /// The arrival time of the oldest command whose client satisfies `isAsked`.
     func waitingSince(_ isAsked: (ClientID) -> Bool) -> Instant? {
         guard let at = self.waiting.firstIndex(where: isAsked) else { return nil }
         return self.blocks.first { $0.firstSequence + UInt64($0.count) > self.firstUnapplied + UInt64(at) }?.created
@@ -85,26 +87,27 @@ struct OriginStream {
     var hasAttachedReads: Bool { !self.reads.isEmpty }
     var nextSequence: UInt64 { self.firstUnapplied + UInt64(self.waiting.count) }
 
-    /// Of commands that have a block to themselves.
+    /// The bytes of the commands that are so large that they have a block to themselves.
     var largeBytes: Int {
         self.blocks.reduce(self.building.count > Self.maxBlockBytes ? self.building.count : 0) {
             $0 + ($1.commands.count > Self.maxBlockBytes ? $1.commands.count : 0)
         }
     }
 
-    /// Bytes of commands in a block, beyond which another begins; a larger command has one to itself. Whatever many
-    /// connections send in one turn: a block is never larger than an entry, a batch of the journal and a frame can hold.
+    /// The most bytes of commands in a block. A larger command has a block to itself. However much the connections send
+    /// in one turn, a block thus fits into an entry, a batch of the journal and a frame.
     static let maxBlockBytes = 1 << 20
 
-    /// Bytes of large replies that commands under way may bring; those that would bring more wait here, and what follows
-    /// them. Every replica keeps the replies until this node has said that it has had them.
+    /// The expected bytes of large replies that may be under way. A command that would exceed this waits here, with all
+    /// that follow it, because every replica keeps the replies until this node says that it has had them.
     static let maxReplyBytes = 16 << 20
     private static let maxBlockReplyBytes = 4 << 20
-    /// A cluster that takes in 4 MB a second is slow, not silent.
+    /// Extends the timeout by a second for each 4 MB, because a cluster that takes in that much is slow, and not
+    /// silent.
     static let allowancePerByte: Nanoseconds = 250
 
     /// Takes a command. O(bytes), no allocation of its own in steady state.
-    /// - Parameter replyBytes: what its reply is expected to have, where that may be much.
+    /// - Parameter replyBytes: the expected size of its reply, if that may be large.
     mutating func append(
         _ command: UnsafeRawBufferPointer, for client: ClientID, replyBytes: Int = 0, now: Instant
     ) {
@@ -121,13 +124,13 @@ struct OriginStream {
         self.outstandingBytes += command.count + 4
     }
 
-    /// The client's reads that came before the command appended last.
+    /// Attaches the client's earlier reads to the command that was appended last.
     mutating func attach(_ commands: [[UInt8]], for client: ClientID) {
         self.outstandingBytes += commands.reduce(0) { $0 + $1.count }
         self.reads.append((self.nextSequence - 1, client, commands))
     }
 
-    /// To be answered now, before this sequence.
+    /// Removes and returns the reads that are attached to this sequence.
     mutating func takeReads(before sequence: UInt64) -> (client: ClientID, commands: [[UInt8]])? {
         guard let first = self.reads.first, first.sequence == sequence else { return nil }
         self.reads.removeFirst()
@@ -150,7 +153,7 @@ struct OriginStream {
         self.buildingCount = 0
     }
 
-    /// The blocks that the present leader was not sent, oldest first.
+    /// Passes `body` the blocks that the present leader was not sent, oldest first, until it returns false.
     mutating func takeUnsent(_ body: (OriginBlock) -> Bool) {
         while self.unsent < self.blocks.count {
             let block = self.blocks[self.unsent]
@@ -176,8 +179,8 @@ struct OriginStream {
         self.lastProgress = now
     }
 
-    /// Where nothing of what was sent has been applied for `limit`: a block without commands, which asks the leader how much of
-    /// it has come (`ReceivedStreams`). It follows what is under way, so the answer speaks of all that.
+    /// If nothing that was sent has been applied for `limit`, returns an empty block that asks the leader how much has
+    /// arrived (`ReceivedStreams`). It travels behind the blocks under way, so the answer covers them all.
     mutating func question(now: Instant, limit: Nanoseconds) -> OriginBlock? {
         guard self.unsent > 0, now - self.lastProgress > limit else { return nil }
         self.lastProgress = now
@@ -187,7 +190,8 @@ struct OriginStream {
             lowestUnanswered: self.firstUnapplied, count: 0, commands: [])
     }
 
-    /// The leader has the stream up to `through`, of what was sent before it was asked at `asked`: the rest goes out again.
+    /// Takes the leader's answer to the question with the sequence `asked`: it has the stream up to `through`. The rest
+    /// is sent again.
     mutating func answered(asked: UInt64, through: UInt64) {
         guard through < asked - 1, through < UInt64.max,
             let first = self.blocks.firstIndex(where: { $0.firstSequence + UInt64($0.count) > through + 1 }),
@@ -197,7 +201,7 @@ struct OriginStream {
         self.unsent = first
     }
 
-    /// The command with the lowest unapplied sequence was applied: whose was it?
+    /// Notes that the lowest unapplied sequence was applied. Returns its client, or 0 if nobody waits for it.
     mutating func applied(_ sequence: UInt64, now: Instant) -> ClientID {
         invariant(sequence == self.firstUnapplied, "own sequence \(sequence) applied, \(self.firstUnapplied) expected")
         invariant(self.reads.first?.sequence != sequence, "reads before own sequence \(sequence) are not answered")
@@ -217,16 +221,16 @@ struct OriginStream {
         return client
     }
 
-    /// Gives up waiting for what is older than `limit`, and a second for each 4 MB that it and those before it had when it came;
-    /// or was sent across more than two changes of leader.
+    /// Gives up on commands that are older than `limit` plus their block's allowance, or that were under way during
+    /// more than two changes of leader.
     ///
-    /// Calls `body` with each client, whether its command may still take effect, and how many of the client's reads stand before
-    /// it, which are given up too. What was never sent entered no log:
-    /// it is taken out, and the sequences after it, never seen by anyone, are given anew.
+    /// Calls `body` with each client, whether its command may still take effect, and the number of its attached reads,
+    /// which are given up too. A command that was never sent is in no log, so it is removed. The later commands are
+    /// renumbered to close the gap, which is safe because they were not sent either.
     ///
     /// - Parameters:
-    ///   - isLeaderLost: what was never sent waits no longer.
-    ///   - voids: what is given up goes out again without content.
+    ///   - isLeaderLost: commands that were never sent are given up at once.
+    ///   - voids: a sent command that is given up is sent again without its content.
     mutating func expire(
         now: Instant, limit: Nanoseconds, isLeaderLost: Bool, isOutOfReach: Bool, voids: Bool,
         _ body: (ClientID, _ mayTakeEffect: Bool, _ reads: Int) -> Void
@@ -280,12 +284,12 @@ struct OriginStream {
         self = OriginStream(node: self.node, run: self.run)
     }
 
-    /// What has no outcome begins anew in a stream of its own.
+    /// Moves the commands without an outcome into a new stream, numbered from 1.
     mutating func beginAnew(as run: Run, now: Instant) {
         self.run = run
         let applied = self.firstUnapplied - 1
         if let block = self.blocks.first, block.firstSequence < self.firstUnapplied {
-            // Some of it has its outcome.
+            // The applied part of the first block is left out, or it would take effect a second time.
             let count = UInt32(self.firstUnapplied - block.firstSequence)
             let bytes = block.commands.withUnsafeBytes { bytes in
                 var cursor = ByteCursor(bytes)
@@ -303,7 +307,8 @@ struct OriginStream {
         self.resend(toNewLeader: false, now: now)
     }
 
-    /// Of what was sent nobody will know the outcome. Calls `body` as `expire` does.
+    /// Drops the commands that were sent, because their outcome can no longer be learned. Calls `body` with each client
+    /// and the number of its attached reads.
     mutating func giveUpSent(_ body: (ClientID, _ reads: Int) -> Void) {
         while let block = self.blocks.first, block.isSent {
             let end = block.firstSequence + UInt64(block.count)
@@ -332,15 +337,15 @@ struct OriginStream {
         self.building.withUnsafeMutableBytes { walk($0) }
     }
 
-    /// A void command for each sequence of the block.
+    /// Replaces each command of the block with a void one, so that the sequences stay without a gap.
     private mutating func makeVoid(_ position: Int) {
         let count = Int(self.blocks[position].count)
         self.outstandingBytes -= self.blocks[position].commands.count - 4 * count
-        // `CommandsPayload.voidLength`, so often.
+        // These bytes are `CommandsPayload.voidLength`, once for each command.
         self.blocks[position].commands = [UInt8](repeating: 0xff, count: 4 * count)
     }
 
-    /// This node did not run for so long.
+    /// Takes `time`, during which this node did not run, off the age of the commands.
     mutating func postpone(by time: Nanoseconds, now: Instant) {
         for at in self.blocks.indices { self.blocks[at].created = min(now, self.blocks[at].created + time) }
         self.lastProgress = self.lastProgress + time

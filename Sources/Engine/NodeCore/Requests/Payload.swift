@@ -34,12 +34,13 @@ package struct ByteCursor {
 /// Payload of a `.commands` entry: blocks of origin runs, one after the other.
 ///
 /// A block is `u32 origin, u64 run, u64 first sequence, u64 lowest unanswered, u32 count, u32 bytes`, then `count` times
-/// `u32 length, command`. Little-endian. One that its origin gave up (`OriginStream`) has the length 0xffffffff and no bytes:
-/// a command may be empty, and counts.
+/// `u32 length, command`. Little-endian. A command that its origin gave up (`OriginStream`) has the length 0xffffffff
+/// and no bytes. The length 0 would not do, because an empty command is valid.
 ///
-/// Before the first block stands `u32 0, u64 limit`, as no node has the number 0: bytes of the state's contents beyond which
-/// the commands may not grow them. It is the leader's, so that all replicas refuse the same. Then, once all nodes' programs know
-/// it (`NodeCore+Versions`), `u32 0, u16 version` of the commands: what they do to the state.
+/// The first block is preceded by `u32 0, u64 limit`, which cannot be mistaken for a block because no node has the
+/// number 0. The commands may not grow the state's contents beyond `limit` bytes. The leader chooses the limit, so that
+/// all replicas refuse the same commands. Once all nodes know entry versions (`NodeCore+Versions`), `u32 0, u16
+/// version` follows, which decides what the commands do to the state.
 enum CommandsPayload {
     static let blockHeaderBytes = 36
 
@@ -53,7 +54,7 @@ enum CommandsPayload {
         }
     }
 
-    /// What stands before the first block.
+    /// Reads the limit and the version that precede the first block. Older entries lack them, and get defaults.
     static func head(_ cursor: inout ByteCursor) -> (limit: Int, version: UInt16) {
         var ahead = cursor
         guard ahead.u32() == 0, let limit = ahead.u64() else { return (.max, CatalogMachine.firstVersion) }
@@ -65,7 +66,7 @@ enum CommandsPayload {
         return (Int(clamping: limit), version)
     }
 
-    /// Of the last such entry after `index`, if there is one.
+    /// The version of the last `.commands` entry after `index`, if there is one.
     static func lastVersion(in log: Log, after index: LogIndex) -> UInt16? {
         for at in stride(from: log.lastIndex, to: max(index, log.baseIndex), by: -1) where log.hole(at: at) == nil {
             let entry = log.entry(at: at)

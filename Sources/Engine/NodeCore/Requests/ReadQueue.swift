@@ -13,7 +13,7 @@ struct ReadQueue {
 
     /// A class, because the queue would copy a value at each access.
     final class Batch {
-        /// 0 while none was asked for.
+        /// The ticket under which a read index was requested, or 0 if none was.
         var ticket: UInt64 = 0
         var index: LogIndex?
         var created = Instant(nanoseconds: 0)
@@ -22,10 +22,10 @@ struct ReadQueue {
         var items: [Item] = []
         /// First item not yet answered.
         var next = 0
-        /// Of the item at `next`.
+        /// The wait of the item at `next` for a later time.
         var awaitedTime = AwaitedTime()
         var asked = Instant(nanoseconds: 0)
-        /// Where they are another node's: whose, and under which ticket of its own.
+        /// If the reads are a guest's: that guest, and the ticket that it gave them.
         var guest: (visitor: Visitor, ticket: UInt64)?
 
         var unanswered: [[UInt8]] {
@@ -53,11 +53,11 @@ struct ReadQueue {
         }
     }
 
-    /// Asked for or to be asked for, oldest first. The last may still be gathering (`ticket` 0).
+    /// The batches, oldest first. The last may still be gathering reads (`ticket` 0).
     private(set) var batches: Deque<Batch> = []
     private var spare: [Batch] = []
     private(set) var count = 0
-    /// Of all batches.
+    /// The bytes of the queries in all batches.
     private(set) var byteCount = 0
 
     mutating func append(_ command: UnsafeRawBufferPointer, for client: ClientID, now: Instant) {
@@ -65,14 +65,15 @@ struct ReadQueue {
         self.add(command, for: client)
     }
 
-    /// A guest's, in a batch of their own.
+    /// Adds a guest's reads, in a batch of their own.
     mutating func append(_ commands: [[UInt8]], for visitor: Visitor, ticket: UInt64, now: Instant) {
         self.beginBatch(now: now)
         self.batches[self.batches.count - 1].guest = (visitor, ticket)
         for command in commands { command.withUnsafeBytes { self.add($0, for: 0) } }
     }
 
-    /// Those of this node's clients that wait in another queue are asked anew in this one; the other is emptied.
+    /// Moves the reads of this node's own clients from `other` into this queue, to be asked anew. Guests' reads in
+    /// `other` are dropped.
     mutating func takeOwn(of other: inout ReadQueue) {
         for batch in other.batches where batch.guest == nil {
             for (item, command) in zip(batch.items[batch.next...], batch.unanswered) {
@@ -82,7 +83,8 @@ struct ReadQueue {
         other = ReadQueue()
     }
 
-    /// The oldest read is answered by another node: whose is it? Nil where those under that ticket were given up.
+    /// Removes the oldest read, which another node has answered, and returns its client. Returns nil if the reads with
+    /// that ticket were given up.
     mutating func removeNext(under ticket: UInt64) -> ClientID? {
         guard ticket != 0, self.batches.first?.ticket == ticket else { return nil }
         let client = self.batches[0].items[self.batches[0].next].client
@@ -104,7 +106,7 @@ struct ReadQueue {
         self.byteCount += command.count
     }
 
-    /// Tickets that wait for an index.
+    /// The number of batches that have asked for an index and wait for it.
     var asked: Int {
         var asked = 0
         for batch in self.batches where batch.ticket != 0 && batch.index == nil { asked += 1 }
@@ -118,7 +120,7 @@ struct ReadQueue {
         for batch in self.batches where batch.ticket == ticket { batch.index = index }
     }
 
-    /// No index for this ticket: ask again.
+    /// The request with this ticket brought no index, so its batches will ask again.
     mutating func fail(_ ticket: UInt64) {
         for batch in self.batches where batch.ticket == ticket && batch.index == nil {
             batch.ticket = 0

@@ -3,9 +3,9 @@ import Replication
 
 /// How far a leader has each origin's stream, for as long as it leads.
 ///
-/// A connection that is up loses nothing, but a leader may take a block not in: it closes holes, or its queue is full. The
-/// origin cannot tell that from a leader with much to do, so it asks (`OriginStream.question`). To send again whenever an answer
-/// is late makes it later:
+/// A live connection loses nothing, but a leader may drop a block, because it is filling holes or its queue is full.
+/// The origin cannot tell that from a leader that is merely busy, so it asks (`OriginStream.question`). Sending again
+/// whenever an answer is late would make the answer later still:
 ///
 /// 1. Four clients send 13 MB each; the disk needs three seconds for them.
 /// 2. After one second their origin sends all of it again, and after two once more.
@@ -13,14 +13,15 @@ import Replication
 struct ReceivedStreams {
     private var streams: [(origin: NodeID, run: Run, through: UInt64)] = []
 
-    /// The last sequence that has come; 0: none.
+    /// The last sequence of the stream that has arrived, or 0 if none has.
     func through(_ origin: NodeID, _ run: Run) -> UInt64 {
         self.streams.first { $0.origin == origin && $0.run == run }?.through ?? 0
     }
 
-    /// Whether a block is to be taken in: not where one before it was not, as it would have no effect.
+    /// Whether to accept a block. A block after a gap is dropped, because it would have no effect when applied.
     ///
-    /// What came before is taken in again: its origin knows that it has to be. What has its outcome need not have come here:
+    /// A block that has arrived before is accepted again, since the origin repeats only what it must. Sequences that
+    /// already have their outcome leave no gap, although they may never have arrived here:
     ///
     /// 1. A leads, and is sent 1 to 17. B leads next, and is sent 10 to 12 anew before the rest of A's entries come to light.
     /// 2. All up to 17 is applied, and 18 goes to B, which has seen 12.

@@ -19,7 +19,8 @@ package struct Session: Sendable {
 
     private static let maxReplyBytes = 16 << 20
 
-    /// Room for the next reply (`Call.replyLimit`). The same on every replica, as what is kept is.
+    /// The room for the next reply (`Call.replyLimit`). It depends only on the kept replies, which are replicated, so
+    /// all replicas refuse the same commands.
     func replyLimit(keeping limit: Int) -> Int { self.keptBytes < limit ? Self.maxReplyBytes : 0 }
 
     init(node: NodeID, run: Run) {
@@ -111,7 +112,7 @@ package struct SessionTable: Sendable {
         return self.sessions[at].run == run
     }
 
-    /// Each goes on as the next stream of its node, with nothing in it.
+    /// Ends every stream. Each session continues as its node's next stream, which starts empty.
     mutating func endStreams() {
         self.sessions = self.sessions.map { Session(node: $0.node, run: $0.run + 1) }
     }
@@ -134,7 +135,7 @@ package struct SessionTable: Sendable {
         for session in self.sessions { session.encode(into: &out) }
     }
 
-    /// Of the sessions and their machine together. Simulations compare it after every entry.
+    /// The digest of the sessions and their machine together. Simulations compare it after every entry.
     func digest(with machine: any StateMachine, at time: WallTime, key: HashKey) -> Hash128 {
         var hasher = SipHasher128(key: key)
         var bytes: [UInt8] = []
@@ -145,8 +146,8 @@ package struct SessionTable: Sendable {
         return hasher.finalize()
     }
 
-    /// As blocks of a snapshot. Mostly one, with what `encode` gives; where that is long, the first begins with u32
-    /// 0xffffffff and u64 its length, and the rest is in those that follow.
+    /// The sessions as blocks of a snapshot. Usually that is one block with the output of `encode`. A longer output is
+    /// split over several blocks, and preceded by u32 0xffffffff and its length as u64.
     func encodedBlocks() -> [[UInt8]] {
         var bytes: [UInt8] = []
         self.encode(into: &bytes)
@@ -184,10 +185,10 @@ package struct SessionTable: Sendable {
         }
     }
 
-    /// What the first blocks of a snapshot give.
+    /// The result of decoding the first blocks of a snapshot.
     enum Decoded {
         case whole(SessionTable)
-        /// More blocks of it follow.
+        /// The table is incomplete, and continues in further blocks.
         case begun
         case malformed
     }

@@ -7,10 +7,11 @@ struct Wait {
     var replicas: Int
     var deadline: Instant
     var index: LogIndex
-    /// Of all its questions to the leader, since an answer may arrive after the next question. 0 before the first.
+    /// One ticket serves all questions of this wait to the leader, because an answer may arrive after the next question
+    /// has left. It is 0 before the first question.
     var ticket: UInt64
     var asked: Instant
-    /// The most nodes, beside one, that were known to hold the writes.
+    /// The most nodes, not counting the first, that were known to hold the writes.
     var best = 0
 }
 

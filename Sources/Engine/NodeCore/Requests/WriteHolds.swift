@@ -20,9 +20,9 @@ package final class WriteHolds: CorePart {
     private struct Hold {
         let token: UInt64
         let until: Instant
-        /// Also those that this node comes to lead meanwhile.
+        /// The groups whose writes are held, including those that this node comes to lead during the hold.
         let groups: Set<GroupID>
-        /// Those that it led at the beginning, and has pinned if it was asked to.
+        /// The groups that this node led when the hold began, and has pinned if it was asked to.
         var led: [(group: GroupID, term: Term)] = []
     }
 
@@ -34,7 +34,8 @@ package final class WriteHolds: CorePart {
 
     func bars(_ group: Group) -> Bool { !self.holds.isEmpty && self.holds.contains { $0.groups.contains(group.id) } }
 
-    /// A replica leaves a checkpoint out while it writes another, so each has to finish its own before a cache is pinned.
+    /// Reserves the caches' next checkpoints. A replica skips a checkpoint while it writes another, so each must finish
+    /// its running one before a cache is pinned.
     ///
     /// - Returns: the streams that are not ready.
     package func prepare(_ streams: [StreamID]) -> [StreamID] {
