@@ -2,14 +2,15 @@ import Catalog
 import Formats
 import Replication
 
-/// Groups whose terms the catalog gives out: what the leader of the system group does about them.
+/// Appoints the primaries of groups whose terms the catalog gives out. The system group's leader decides (decision
+/// 0018).
 ///
 /// 1. Suspicion is shared: a primary is replaced when a majority of the system group's voters cannot reach it, or when its
 ///    node answers in a later run. A single bad link is left to `LeaderEligibility`, which loses nothing; only if that does not
 ///    help does this leader replace a primary that it alone cannot reach.
-/// 2. An entry of the system group's log names the next primary, of those whose copies count. It is the leader's own
-///    (`EntryKind.decision`): never forwarded nor sent again, so that what was decided about a node's death is not carried
-///    out when that node is well again.
+/// 2. An entry of the system group's log names the next primary, from among the copies that count. The entry is the
+/// leader's own (`EntryKind.decision`), and is never forwarded or sent again. Otherwise a decision about a node's death
+/// could be carried out when that node is well again.
 /// 3. Each node's copy of the catalog tells its replicas (`followRecords`).
 final class Appointer: CorePart {
     private let decisions: Decisions
@@ -28,7 +29,7 @@ final class Appointer: CorePart {
         super.init(table)
     }
 
-    /// Tells the replicas here what the catalog has come to say. O(1) where nothing has changed.
+    /// Passes changes of the catalog's records to the local replicas. O(1) if nothing has changed.
     func followRecords() {
         let system = self.system
         guard system.hasState else { return }
@@ -41,18 +42,18 @@ final class Appointer: CorePart {
             group.replica.configure(record.appointment(for: self.turn.present), now: self.now, into: &group.effects)
             self.effects.wantsTurn = true
         }
-        // There may be the first of them now.
+        // Peers need this node's suspicions once there is a record, and this may be the first one.
         for peer in self.roster.peers where peer.isConnected { self.roster.tellSuspicions(to: peer.member.node) }
     }
 
-    /// At the end of a turn: at once where somebody was lost or found, a record changed, or this node has come to lead the
-    /// system group. Each tick besides, for what time alone brings about.
+    /// Reviews the records at the end of a turn: at once if a node was lost or found, a record has changed, or this
+    /// node has come to lead the system group, and at each tick for the timeouts.
     func superviseRecords(isTick: Bool) {
         let system = self.system
         guard self.decisions.takeReview(leading: system.isLeader ? system.replica.term : nil) || isTick else { return }
         guard !self.catalog.records.all.isEmpty else { return }
         for group in self.table.groups { self.sets.superviseSet(of: group) }
-        // What it decides by has to be the newest there is.
+        // A decision must rest on the newest catalog, so this leader must have applied all that is committed.
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
             system.appliedIndex == system.replica.commitIndex
         else { return }
@@ -78,8 +79,9 @@ final class Appointer: CorePart {
         self.decisions.decide(.changeGroups(changes), in: system)
     }
 
-    /// `kintsugi recover` has made a cluster of what this node's disk had, as the others are gone for good. Who decided that has
-    /// decided it for the groups that do not vote, too: their records name disks of the old cluster alone.
+    /// The recovery of a group after `kintsugi recover` has made a cluster of this node's disk alone. The operator has
+    /// declared the other nodes gone for good. That also holds for groups with an appointed primary, whose records name
+    /// only disks of the old cluster.
     private func inheritance(of record: GroupRecord, _ id: GroupID) -> Recovery? {
         guard self.table.isAlone, let group = self.table.groups[id], group.canLead else { return nil }
         let lost = record.copies.filter { $0 != self.configuration.me }
@@ -101,7 +103,8 @@ final class Appointer: CorePart {
             return self.copiesChange(by: record, of: id)
         }
         if record.strategy.fateOfTail == .quarantined {
-            // First nobody leads. So whoever had led acknowledges nothing more, and all can say how far their logs go.
+            // The term is vacated first. The old primary then acknowledges nothing more, and all copies can say where
+            // their logs end.
             return record.primary == nil ? self.succession(by: record, of: id) : .vacate
         }
         guard let next = self.successor(by: record, of: id) else { return nil }
@@ -115,8 +118,9 @@ final class Appointer: CorePart {
         return .appoint(next, lost: record.counting.filter(self.isLost))
     }
 
-    /// Any in-sync replica has all acknowledged writes, unless its disk is a restored copy (`Replica.awaitAllVoters`). That may be
-    /// so if the primary and this node have both just restarted, and then the most advanced log leads.
+    /// Whether the copies' logs must be compared before a primary is appointed. Any in-sync replica has all
+    /// acknowledged writes, unless its disk was restored from a copy (`Replica.awaitAllVoters`). That is possible if
+    /// the primary and this node have both just restarted, and the most advanced log must then lead.
     private func comparesLogs(by record: GroupRecord) -> Bool {
         guard self.now - self.turn.startedAt < 30 * self.configuration.startGrace, self.configuration.run > 1,
             self.table.hasAgreed(on: .recovery)
@@ -128,23 +132,23 @@ final class Appointer: CorePart {
     private func isGone(_ primary: GroupRecord.Primary) -> Bool {
         if primary.member.node == self.configuration.me.node { return primary != self.turn.present }
         guard let peer = self.roster.peers.first(where: { $0.member.node == primary.member.node }) else { return true }
-        // Not heard of since this node began: nobody here can have come to suspect it.
+        // The peer has not been heard since this node started, so it cannot have become suspected in the usual way.
         if peer.run == 0 { return peer.isMissed }
         return peer.member != primary.member || peer.run > primary.run
             || (peer.isSuspected && self.isHeldForLost(peer))
     }
 
-    /// How long a primary may be out of this leader's reach alone.
+    /// How long a primary may be out of reach for this leader alone before it is replaced.
     private var patienceForPrimary: Nanoseconds { self.configuration.primaryTimeout + 8 * self.roster.roundTrip }
 
-    /// The primary may be alive, but it cannot serve, and another copy could.
+    /// Whether the primary, although it may be alive, cannot serve while another copy could.
     private func isCutOff(_ primary: GroupRecord.Primary, of record: GroupRecord, _ id: GroupID) -> Bool {
         guard let at = self.roster.place(ofPeer: primary.member.node) else { return false }
         let isOverdue = self.roster.isUnreachable(self.roster.peers[at], for: self.patienceForPrimary)
         return (isOverdue || self.isHeldForLost(self.roster.peers[at])) && self.successor(by: record, of: id) != nil
     }
 
-    /// A majority can work with it, this node among them.
+    /// Whether the peer could lead: this node reaches it, and no majority has lost it.
     private func mayLead(_ peer: Peer) -> Bool {
         peer.isConnected && !peer.isUnreachable && !peer.isStale && !self.isHeldForLost(peer)
     }
@@ -154,12 +158,15 @@ final class Appointer: CorePart {
             || self.roster.peers.contains { $0.member == member && $0.run != 0 && self.isHeldForLost($0) }
     }
 
-    /// Whoever is there, of those whose copies count: this node first, as a primary asks it whether it still leads.
+    /// The next primary: an available node whose copy counts. This node comes first, because a primary confirms its
+    /// role with the system group's leader, and that is cheapest on the same node.
     private func successor(by record: GroupRecord, of id: GroupID) -> GroupRecord.Primary? {
         let isCandidate =
             record.counting.contains(self.configuration.me) && self.disks.disk.isWell && !self.turn.isStopping
         let own = isCandidate ? self.table.wake(id) : nil
         if own?.isSound == true { return self.turn.present }
+        // A peer must have introduced itself, because:
+        //
         // 1. B's disk went back with a majority. B restarts to continue from the most advanced logs, and connects.
         // 2. Until its report arrives it looks like an in-sync replica, although it lacks committed entries.
         let peer = self.roster.peers.first {
@@ -169,10 +176,11 @@ final class Appointer: CorePart {
         return own?.canLead == true ? self.turn.present : nil
     }
 
-    /// So long those who may only stand still for a moment are waited for: what they alone have would be cut off.
+    /// How long to wait for a copy that has not said where its log ends. It may only be stalled for a moment, and
+    /// entries that it alone has would be cut off.
     private var patienceForStanding: Nanoseconds { .milliseconds(100) + 3 * self.roster.roundTrip }
 
-    /// Of those whose copies count, whoever has the most of the log, by their own word in the present term.
+    /// Chooses the copy with the most advanced log among those that count, by their own reports in the present term.
     private func succession(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         let (heard, waited) = self.standings(of: id, in: record.term)
         let standings = heard.filter { record.counting.contains($0.member) }
@@ -181,7 +189,7 @@ final class Appointer: CorePart {
             standings.contains { $0.member == member } || self.isDead(member)
         }
         guard isComplete || isOver else { return nil }
-        // Of equals this node, as a primary asks it whether it still leads.
+        // Among equals this node wins, for the same reason as in `successor`.
         func rank(_ standing: Standing) -> (term: Term, index: LogIndex, own: Int) {
             (standing.log.lastTerm, standing.log.lastIndex, standing.member == self.configuration.me ? 1 : 0)
         }
@@ -203,7 +211,7 @@ final class Appointer: CorePart {
         return (heard.filter { $0.term == term }, vacancy.waited)
     }
 
-    /// Whoever appoints may keep no copy of a placed space.
+    /// Tells all peers where this copy's log ends, because the node that appoints may have no copy of a placed space.
     func tellStanding(of group: Group) {
         guard group.host != nil,
             let own = group.replica.standings(in: group.replica.term).first(where: {
@@ -216,15 +224,16 @@ final class Appointer: CorePart {
         }
     }
 
-    /// A replica hears the others itself only if it is a member. One that is yet to be included is not, and stays so until the
-    /// space has a primary again.
+    /// Keeps a copy's report for the search for a primary, if no local replica receives it. A replica hears the others
+    /// only if it is a member, and one that is yet to be included cannot become a member until the space has a primary
+    /// again.
     func hear(_ standing: Standing, of id: GroupID) {
         let isOutsider = self.table.groups[id].map { !$0.replica.membership.all.contains(self.configuration.me) }
         self.effects.marks.reach(.outsiderAppoints, if: isOutsider == true && self.system.isLeader)
         if isOutsider ?? (self.table.guests[id] != nil) { self.decisions.hear(standing, of: id) }
     }
 
-    /// Nil: it is not there.
+    /// The member's present run, or nil if it is not available to lead.
     private func presentRun(of member: MemberID) -> Run? {
         if member == self.configuration.me {
             return self.turn.isStopping || !self.disks.disk.isWell ? nil : self.configuration.run
@@ -233,7 +242,7 @@ final class Appointer: CorePart {
         return peer.flatMap { self.mayLead($0) ? $0.run : nil }
     }
 
-    /// Its process is gone, or its disk: there is nothing to wait for.
+    /// Whether the member's process or disk is gone, so that there is nothing to wait for.
     private func isDead(_ member: MemberID) -> Bool {
         guard member != self.configuration.me else { return false }
         guard let peer = self.roster.peers.first(where: { $0.member.node == member.node }) else { return true }
@@ -242,7 +251,8 @@ final class Appointer: CorePart {
 
     // MARK: Shared suspicion
 
-    /// Whether a majority of the voters cannot reach the peer. The word of a node that this one cannot reach may be out of date.
+    /// Whether a majority of the voters cannot reach the peer. A voter that this node cannot reach is not counted,
+    /// because its report may be out of date.
     private func isHeldForLost(_ accused: Peer) -> Bool {
         Quorum.decides(self.system.replica.membership) { voter in
             voter == self.configuration.me
@@ -261,9 +271,11 @@ final class Appointer: CorePart {
         return best.flatMap { record.term.era <= $0.era ? $0 : nil }
     }
 
-    /// Nil while the node with that log is away. A primary whose disk is sound may have gone on since it reported its log. So the
-    /// term is vacated first, and the copies say again where their logs end. One that cannot, as it is in a later term than this
-    /// catalog knows, has had no primary since its report.
+    /// The recovery that continues the group from `log`, or nil while the node with that log is away.
+    ///
+    /// A primary with a sound disk may have gone on since it reported its log. So the term is vacated first, and the
+    /// copies say again where their logs end. A copy that cannot, because it is in a later term than this catalog
+    /// knows, has had no primary since its report.
     private func recovery(of record: GroupRecord, from log: DiskLog) -> Recovery? {
         let (heard, waited) = self.standings(of: log.group, in: record.term)
         let awaited = [log.holder, record.former].compactMap(\.self).filter { self.presentRun(of: $0) != nil }
@@ -306,7 +318,7 @@ extension Appointer {
             self.roster.register.version == self.catalog.register.version,
             let change = self.copiesWish(by: record, of: id, placement)
         else { return nil }
-        // What would come to nothing is not proposed.
+        // A change that the record would reject is not proposed.
         var next = record
         return next.apply(change, madeOf: record.version) ? change : nil
     }
@@ -321,7 +333,7 @@ extension Appointer {
                 return .include(peer.member)
             }
         }
-        // First those that do not count: how many have to depends on how many there are.
+        // Copies that do not count go first, because the number that must count depends on how many copies there are.
         for copy in record.copies.filter({ !record.counting.contains($0) }) + record.counting
         where !wishes.wants(copy.node) && copy != record.primary?.member {
             let isLeaving = wishes.isLeaving(copy.node)
@@ -344,7 +356,8 @@ extension Appointer {
         return nil
     }
 
-    /// A former primary puts aside what it alone has before its copy is deleted, unless its disk or its node is given up.
+    /// Whether the member is a former primary that may have entries which no other copy has. It must put them aside
+    /// before its copy is deleted, unless its disk or its node is given up.
     private func mayHaveTail(_ member: MemberID, by record: GroupRecord) -> Bool {
         record.silent.contains { $0.member == member }
             && !(self.roster.register.isLeaving(member.node) && self.roster.isGone(member))
@@ -352,7 +365,7 @@ extension Appointer {
 }
 
 extension Peer {
-    /// As it last told this node.
+    /// Whether this peer cannot reach `other`, by its latest report to this node.
     func cannotReach(_ other: Peer) -> Bool {
         self.holdsForLost.contains { $0.node == other.member.node && $0.run >= other.run }
     }

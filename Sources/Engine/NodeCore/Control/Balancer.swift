@@ -7,7 +7,7 @@ struct BalanceState {
     var reportedAt: Instant
     var lookedAt: Instant
     var nextPlan: Instant
-    /// The members that are up, and since when it has been these.
+    /// The members that are up, and since when that set has not changed.
     var present: (nodes: [NodeID], since: Instant)
 
     init(now: Instant) {
@@ -21,7 +21,7 @@ struct BalanceState {
 
 /// The groups that balancing has yet to deal with, as one node sees them.
 package struct PendingBalance: Sendable {
-    /// Those that are moving, and the next one.
+    /// The groups whose copies are moving, and the one that would move next.
     package var copies: [GroupID]
     package var leaders: [GroupID]
     package var held: [GroupID]
@@ -44,7 +44,7 @@ package struct PendingBalance: Sendable {
 /// | the system group's leader | wants one copy elsewhere, or names preferred leaders |
 /// | a group's leader | hands over when the preferred node has passed its probation |
 package final class Balancer: CorePart {
-    /// By one node in one look. Each holds up a group's writes for a moment.
+    /// How many handovers one node begins in one look. Each holds up a group's writes for a moment.
     private static let maxHandOvers = 8
 
     private let book: IncidentBook
@@ -148,7 +148,7 @@ package final class Balancer: CorePart {
         let nodes = present.compactMap { node -> CopyPlanner.Node? in
             guard let site = layout.sites[node], let budget = budgets[node] else { return nil }
             guard needsRoom else { return CopyPlanner.Node(node, zone: site.zone, room: site.isImpeded ? nil : .max) }
-            // A quarter stays free, so that a move does not bring the node to refuse writes or to evict.
+            // A quarter of the memory stays free, so that a move does not make the node refuse writes or evict.
             let room = budget.maxMemory / 4 * 3 - budget.memory
             let takesCopies = !site.isImpeded && budget.diskRoom != nil
             var taker = CopyPlanner.Node(node, zone: site.zone, room: takesCopies ? room : nil)
@@ -184,7 +184,8 @@ package final class Balancer: CorePart {
         return plan([together] + apart).merging(plan([[.system]])) { first, _ in first }
     }
 
-    /// Not those that only wait for an absent node, as an in-sync space does for a copy that has left its set.
+    /// The groups whose copies are moving. A group that only waits for an absent node is left out, such as an in-sync
+    /// space with a copy that has left its set.
     private var movingGroups: [GroupID] {
         self.table.spaces.filter { $0.placement?.unsettled.contains(where: self.roster.isUp) ?? false }.map(\.group.id)
     }
@@ -264,7 +265,7 @@ extension Balancer {
         var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memory.memoryLimit)
         site.isImpeded = !self.disks.takesWrites(me) || self.eligibility.clockAhead != nil || self.disks.slowDisk.isSlow
         (site.relayHost, site.relayPort) = self.relayAddress
-        // Three significant bits, so that it seldom changes.
+        // The free space is rounded to three significant bits, so that the report seldom changes.
         let free = self.disks.room.available(for: .contents)
         let noise = max(0, Int.bitWidth - free.leadingZeroBitCount - 3)
         site.freeDisk = (free >> noise) << noise

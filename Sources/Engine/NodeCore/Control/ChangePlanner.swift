@@ -3,22 +3,22 @@ package import Replication
 
 /// The effect of a change of the nodes.
 package struct NodeChangePlan: Sendable {
-    /// How many nodes the cluster can lose and still take writes.
+    /// How many nodes the cluster can lose and still take writes, before and after the change.
     package var before: Int
     package var after: Int
-    /// How many vote afterwards.
+    /// How many nodes vote after the change.
     package var nodes: Int
-    /// Copied before any vote is taken.
+    /// The bytes that have to be copied before any node loses its vote.
     package var copyBytes = 0
     package var isUnderWay = false
-    /// A node that leaves and does not answer: what only it has is lost.
+    /// A node that leaves and does not answer. Data that only it has is lost.
     package var givenUp: NodeID?
     /// A clause about harm that only `--force` accepts, such as a node that would get more than it has memory for.
     package var warning: String?
-    /// With the copies that the change gives out.
+    /// The nodes' budgets, including the copies that the change assigns.
     package var budgets: [NodeID: NodeBudget] = [:]
 
-    /// About 50 MB a second beside what clients do, and a moment to begin.
+    /// An estimate of the duration: about 50 MB a second beside the clients' load, and a second to begin.
     package var seconds: Int { 1 + self.copyBytes / 50_000_000 }
 }
 
@@ -32,7 +32,7 @@ package final class ChangePlanner: CorePart {
         super.init(table)
     }
 
-    /// Refuses what cannot be carried out, or would end the service.
+    /// Works out the effect of a change. Refuses one that cannot be carried out, or would end the service.
     package func plan(_ change: NodeRegister.Change) throws(SpaceRefusal) -> NodeChangePlan {
         func refusal(_ reason: String) -> SpaceRefusal { SpaceRefusal(.refused, reason) }
         let register = self.roster.register
@@ -122,7 +122,8 @@ package final class ChangePlanner: CorePart {
         Zone.domains(of: voters, by: self.table.layout.zone).first { 2 * $0.nodes.count >= voters.count }?.name
     }
 
-    /// A node that votes limits the spaces that it holds. One that is no smaller than the others changes nothing.
+    /// The harm of giving a vote to a node that is short of memory, since a voter limits the spaces that it holds. A
+    /// node that is no smaller than some present voter makes nothing worse.
     private func harm(ofPromoting node: NodeID, beside voters: [NodeID], _ budgets: [NodeID: NodeBudget]) -> String? {
         guard let budget = budgets[node], voters.allSatisfy({ budgets[$0]?.maxMemory ?? 0 > budget.maxMemory }) else {
             return nil
@@ -130,7 +131,7 @@ package final class ChangePlanner: CorePart {
         return budget.memoryShortage
     }
 
-    /// What stops, or breaks its promise, when only `rest` of the voters are left.
+    /// The harm if only `rest` of the voters are left: writes would stop, or a space would fall below its `min-copies`.
     private func harm(ofLeaving rest: [NodeID], of voters: [NodeID]) -> String? {
         if let sick = rest.first(where: { self.roster.isUp($0) && !self.disks.takesWrites($0) }),
             2 * rest.count(where: { self.disks.takesWrites($0) }) <= rest.count
@@ -144,7 +145,7 @@ package final class ChangePlanner: CorePart {
         return "'\(space.name)' would have \(after) copies that take writes, and its min-copies is \(space.minCopies)"
     }
 
-    /// Nil if every node keeps all that the space has, spares too.
+    /// How a bucket's chunks are spread over the voters. Nil if every node, even a spare, keeps all that the space has.
     private func chunkShares(of space: Space, on voters: [NodeID]) -> ChunkShares? {
         guard let contents = self.table.groups[space.group.id]?.machine as? any SpreadContents,
             let spread = contents.spread
@@ -152,7 +153,7 @@ package final class ChangePlanner: CorePart {
         return ChunkShares(bytes: contents.chunkBytes, copies: spread.copies, voters: voters)
     }
 
-    /// Of all nodes, with the copies that are on their way.
+    /// The budgets of all nodes, including the copies that are on their way.
     package var budgets: [NodeID: NodeBudget] {
         self.placer.moves(of: self.table.spaces, by: self.roster.register).budgets
     }
@@ -184,7 +185,7 @@ package final class ChangePlanner: CorePart {
                 "a space is on every node until all nodes have started with this release: see `kintsugi node list`")
         }
         guard wish.isPlaced else { return }
-        // Those that are short of room, full or away only where there are no others.
+        // Nodes that are short of room, full or away are chosen only if there are too few others.
         let preferences: [(NodeID) -> Bool] = [
             { self.disks.takesWrites($0, for: .contents) }, { self.disks.takesWrites($0) }, self.roster.isUp,
             { _ in true },
@@ -208,7 +209,8 @@ package final class ChangePlanner: CorePart {
             "\(strategy.name) keeps each write on two nodes or more, and \(nodes == 1 ? "there is one" : "one copy is asked for")"
     }
 
-    /// Why a change cannot begin now, as far as this node knows; who asks for the present strategy takes a wish back.
+    /// Why a change cannot begin now, as far as this node knows. A request for the present strategy is not refused,
+    /// because it takes back a pending change of strategy.
     package func refusal(of change: SpaceTable.Change) -> String? {
         guard let space = self.table.spaces.first(where: { $0.name == change.name }) else { return nil }
         if change.copies != nil, space.placement == nil {
@@ -267,11 +269,11 @@ package final class ChangePlanner: CorePart {
         }
     }
 
-    /// How many nodes may be lost while writes go on everywhere, where so many vote.
+    /// How many nodes may be lost while all spaces still take writes, with this many voters.
     package func survives(_ voters: Int) -> Int {
         self.table.spaces.reduce((voters - 1) / 2) { least, space in
             let copies = space.placement == nil ? voters : min(voters, Int(space.copies))
-            // One that has asked for fewer copies than there are nodes says nothing of the cluster.
+            // A space that has asked for fewer copies than there are nodes does not lower the cluster's figure.
             guard copies == voters, let record = self.catalog.records.ofAppointed(space.group.id) else { return least }
             return min(least, max(0, copies - record.minCopies))
         }
@@ -280,7 +282,8 @@ package final class ChangePlanner: CorePart {
     /// Whether all nodes' programs know spaces that are on some of them.
     package var mayPlaceSpaces: Bool { self.table.hasAgreed(on: .placedCaches) }
 
-    /// A node whose copy is away: another strategy has to wait for it, as it may come back with more of the log than the others.
+    /// A node whose copy is away. A change of strategy has to wait for it, because it may return with more of the log
+    /// than the others have.
     package func missingCopy(of id: GroupID) -> NodeID? {
         let members = self.table.members(of: id)
         return (members.voters + members.learners).first { self.roster.isAway($0) }?.node

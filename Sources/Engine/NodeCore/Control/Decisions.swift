@@ -6,7 +6,7 @@ final class Decisions: CorePart {
     /// A term without a primary.
     private struct Vacancy {
         var term: Term
-        /// When this node began to look for one.
+        /// When this node began to look for a primary.
         var since: Instant?
         /// Reports from the replicas of a space of which this node is no member.
         var standings: [Standing] = []
@@ -34,10 +34,12 @@ final class Decisions: CorePart {
 
     func groupDropped(_ id: GroupID) { self.vacancies[id] = nil }
 
-    /// Has the records reviewed at the end of this turn, instead of at the next tick.
+    /// Asks for a review of the records at the end of this turn, instead of at the next tick.
     func requestReview() { self.isReviewDue = true }
 
-    /// - Parameter term: in which this node leads the system group. A new leader always reviews.
+    /// Whether a review is due. A new leader of the system group always reviews.
+    ///
+    /// - Parameter term: the term in which this node leads the system group, or nil if it does not.
     func takeReview(leading term: Term?) -> Bool {
         defer { self.isReviewDue = false }
         return self.isReviewDue || term != nil && term != self.reviewedTerm
@@ -57,7 +59,8 @@ final class Decisions: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// Decisions are made one at a time, because each depends on the result of the last.
+    /// Whether this leader's last decision is not applied yet. Decisions are made one at a time, because each depends
+    /// on the result of the last.
     func hasUndecided(_ system: Group) -> Bool {
         self.lastDecision.map { $0.term == system.replica.term && $0.index > system.appliedIndex } ?? false
     }

@@ -3,21 +3,23 @@ import Replication
 
 /// A change of the set that this primary has asked for, and whose outcome is not known.
 struct SetRequest {
-    /// In this node's stream into the system group.
+    /// The request's sequence in this node's stream into the system group.
     var sequence: UInt64
     var admitting: MemberID?
 }
 
-/// A member that was put out for being slow: it comes back later each time.
+/// A member that was dismissed for being slow. It is kept out for longer each time.
 struct SetPenalty {
     var member: MemberID
     var until: Instant
     var length: Nanoseconds
 }
 
-/// What a primary does about the set whose copies count. It asks by its node's stream into the system group, like any
-/// command: so requests arrive once and in order, and their outcome is known when this node's own copy of the catalog has
-/// applied them. What an earlier run had under way its successor's session makes void.
+/// Keeps a primary's in-sync set, the copies that count for a commit, up to date.
+///
+/// The primary asks the catalog through its node's stream into the system group, like any command. So requests arrive
+/// once and in order, and their outcome is known when this node's own catalog has applied them. The session of a new
+/// run voids what an earlier run had under way.
 final class InSyncKeeper: CorePart {
     private let decisions: Decisions
     private let proof: DiskProof
@@ -28,14 +30,14 @@ final class InSyncKeeper: CorePart {
         super.init(table)
     }
 
-    /// Commits wait so long for a member that stands still, before it is asked out.
+    /// How long commits wait for a member that makes no progress, before the primary asks to dismiss it.
     private func syncWait(for member: MemberID) -> Nanoseconds {
         let isUnreachable = self.roster.place(ofPeer: member.node).map { self.roster.peers[$0].isUnreachable } ?? true
         return .milliseconds(150) + 2 * self.roster.roundTrip + (isUnreachable ? 0 : 3 * self.roster.syncTime)
     }
 
     private static let longestPenalty = Nanoseconds.seconds(8)
-    /// A copy that is so much behind is not asked in yet.
+    /// A copy that is more than this many entries behind is not admitted yet, because commits would wait for it.
     private static let admissionLag: LogIndex = 1000
 
     func superviseSet(of group: Group) {
@@ -59,7 +61,8 @@ final class InSyncKeeper: CorePart {
         guard record.primary == self.turn.present else { return }
         if record.counting.count > record.minCopies {
             var away = record.counting.filter { self.roster.isAway($0) }
-            // No write has to wait for these first, and none would reach the log. They stay if their leaving would not help.
+            // Members that cannot write are dismissed before any write has to wait for them. They stay if too few
+            // members would be left anyway.
             if !self.isShort(record, in: group) { away += record.counting.filter { group.replica.cannotWrite($0) } }
             if self.disks.disk.isWell,
                 !self.roster.peers.contains(where: { record.counting.contains($0.member) && $0.isUnreachable })
@@ -79,7 +82,8 @@ final class InSyncKeeper: CorePart {
                 self.proof.mayJoin(peer), !group.replica.cannotWrite(member),
                 !self.isSlow(member) || self.isShort(record, in: group)
             else {
-                // It went away, is sick, or is to follow without counting. Commits would wait for it until it came back.
+                // The member has gone away, is sick, or is to follow without counting. Its admission ends, or commits
+                // would wait for it until it came back.
                 if isAskedIn { self.endAdmission(of: member, in: group) }
                 continue
             }
@@ -106,7 +110,7 @@ final class InSyncKeeper: CorePart {
         self.roster.place(ofPeer: member.node).map { self.roster.peers[$0].disk?.isSlow == true } ?? false
     }
 
-    /// Too few of those that count can write, so a slow copy is better than none.
+    /// Whether too few of the copies that count can write. A slow copy is then better than none.
     private func isShort(_ record: GroupRecord, in group: Group) -> Bool {
         let able = record.counting.count { member in
             guard let at = self.roster.place(ofPeer: member.node) else { return self.disks.disk.isWell }
@@ -116,7 +120,8 @@ final class InSyncKeeper: CorePart {
         return able < record.minCopies
     }
 
-    /// Commits may have waited for it alone.
+    /// Stops waiting for a member that was being admitted. The group gets a turn, because commits may have waited for
+    /// that member alone.
     private func endAdmission(of member: MemberID, in group: Group) {
         group.replica.admissionEnded(member)
         group.isDue = true
@@ -124,7 +129,7 @@ final class InSyncKeeper: CorePart {
     }
 
     private func penalise(_ member: MemberID, in group: Group) {
-        // Forgotten when it has been well for as long again.
+        // A penalty is forgotten once it has been over for as long as it lasted.
         let last = group.setPenalties.first { $0.member == member && self.now < $0.until + $0.length }
         group.setPenalties.removeAll { $0.member == member }
         let length = last.map { min(2 * $0.length, Self.longestPenalty) } ?? .seconds(1)
@@ -144,8 +149,9 @@ final class InSyncKeeper: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// A planned change: the successor has all that this primary has, which takes no more writes. It waits for the outcome of an
-    /// earlier request, for as long as the transfer lasts.
+    /// Asks the catalog for a planned change of primary. Nothing is lost, because the successor has the whole log and
+    /// this primary takes no more writes. If an earlier request has no outcome yet, the handover waits for it, for as
+    /// long as the transfer lasts.
     func handOver(_ group: Group, to member: MemberID) {
         if group.setRequest != nil, group.replica.isTransferring { return }
         group.effects.successor = nil
@@ -174,10 +180,14 @@ final class InSyncKeeper: CorePart {
 ///
 /// 1. It takes no more writes. Where voters give out the terms, now or from then on, it seals the log (`Replica+Seal`).
 /// 2. When all members have the whole log on disk it asks for the change, and waits for the answer.
-/// 3. The catalog has it lead on, by the other strategy.
+/// 3. The catalog lets the same leader continue, under the new strategy.
 ///
-/// So a planned change loses nothing, whatever the strategy. Where somebody is away or slow writes go on, and it is tried again.
+/// So a planned change loses nothing, whatever the strategy. If a member is away or slow, writes resume, and the change
+/// is tried again.
 extension InSyncKeeper {
+    /// How long writes are held for a change of strategy: half a second, plus time for the last entries to reach every
+    /// disk. The change needs all members, so without this limit one slow member would stop all writes. After it,
+    /// writes resume, and the change is tried again after `pauseBetweenTrials`.
     private var longestHold: Nanoseconds { .milliseconds(500) + 4 * self.roster.roundTrip + 4 * self.roster.syncTime }
     private static let pauseBetweenTrials = Nanoseconds.seconds(1)
 
@@ -185,7 +195,8 @@ extension InSyncKeeper {
         let votes = !record.strategy.isAppointed
         guard let space = self.catalog.spaces[group.id], !group.replica.isTransferring else { return }
         if group.replica.isSealed, !group.replica.hasSealed(record.version) {
-            // Whoever sealed it may have asked for the change already: the catalog decides, by what comes first.
+            // The leader that sealed the log may already have asked for the change, which could still take effect. So
+            // the catalog must decide, by whichever request reaches it first.
             return self.request(.unseal, of: group, record)
         }
         guard space.strategy != record.strategy else {
@@ -197,7 +208,7 @@ extension InSyncKeeper {
             guard self.now >= group.conversion.pausedUntil, self.mayConvert(group, record) else { return }
             group.conversion.heldSince = self.now
         }
-        // Each acknowledgement may be the last one.
+        // Review again after every turn, because any acknowledgement may be the last one that is needed.
         self.decisions.requestReview()
         group.replica.isHandingOver = true
         if votes || !space.strategy.isAppointed, !group.replica.hasSealed(record.version) {
@@ -223,7 +234,7 @@ extension InSyncKeeper {
         self.effects.wantsTurn = true
     }
 
-    /// All members are there, and nearly abreast.
+    /// Whether all members are present and nearly caught up, so that writes would be held only briefly.
     private func mayConvert(_ group: Group, _ record: GroupRecord) -> Bool {
         let members = group.replica.membership
         return record.isComplete(agreed: self.catalog.version) && group.replica.hasCommittedInTerm

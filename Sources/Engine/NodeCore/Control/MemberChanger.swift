@@ -2,8 +2,10 @@ import Catalog
 import Formats
 package import Replication
 
-/// A node that lost its disk comes back with a new incarnation, and takes the place of the old one in every group, by
-/// steps that each leader drives from what its log says: so it goes on where another leader left off.
+/// Changes the members of the groups that this node leads.
+///
+/// A node that has lost its disk returns as a new incarnation, and takes the old one's place in every group. Each step
+/// follows from what the group's log says, so a new leader continues where the last one left off.
 ///
 /// | the membership says | then |
 /// |---|---|
@@ -13,11 +15,12 @@ package import Replication
 /// | node N follows without a vote, with another incarnation than is connected | the connected one follows in its place |
 /// | the change is joint | it ends by itself once committed (`Replica+Membership`) |
 ///
-/// The old incarnation counts until the change is committed: a majority of the others has all that it acknowledged.
+/// The old incarnation counts until the change is committed. By then a majority of the others has all that it
+/// acknowledged.
 package final class MemberChanger: CorePart {
-    /// So many entries may a learner be behind when it is made a voter.
+    /// How many entries a learner may be behind when it is made a voter.
     private static let promotionLag: LogIndex = 100
-    /// Of committed entries, for a voter on which commits will depend.
+    /// How many bytes of committed entries a voter may lack if commits are going to depend on it.
     private static let maxLagBytes = 1 << 20
 
     private let proof: DiskProof
@@ -49,14 +52,15 @@ package final class MemberChanger: CorePart {
                 self.change(group, voters: membership.voters, learners: learners, .learnerAdded(group.id, member))
                 return
             }
-            // Whose vote was taken gets none by losing its disk.
+            // A node whose vote was taken away does not regain it by losing its disk.
             guard isWanted else { continue }
-            // Not this leader's own: it hands over first (`considerLeavers`).
+            // This leader does not give up its own vote here. It hands over first (`considerLeavers`).
             let predecessor = membership.voters.first {
                 wishes.successor(of: $0.node, among: membership.voters) == member.node && $0 != self.configuration.me
             }
             let match = group.replica.matchIndex(of: member)
-            // With the entry that made it a learner it has acknowledged something as one.
+            // The learner must have the latest membership entry, which shows that it has acknowledged something as a
+            // learner.
             guard match >= group.replica.membershipIndex, match + Self.promotionLag >= group.replica.lastIndex,
                 !group.replica.isIncomplete(member), self.contents.mayVoteByContents(member.node, in: group.id)
             else { continue }
@@ -79,11 +83,11 @@ package final class MemberChanger: CorePart {
         }
     }
 
-    /// Has a member of a group that this node leads vote, or follow without a vote: one change at a time.
+    /// Gives a member a vote or takes it away, in a group that this node leads.
     ///
-    /// - Returns: whether the change is under way. Not so where another is, where the member has not all but the last 100
-    ///   entries, where an earlier disk of its node votes (whose place it takes by itself), and where nobody would be left
-    ///   to vote.
+    /// - Returns: whether the change has begun. It does not begin if another is under way, if a new voter is more than
+    ///   `promotionLag` entries behind, if an earlier disk of its node still votes (it replaces that one
+    ///   automatically), or if no voter would be left.
     package func setVoting(_ member: MemberID, _ votes: Bool, in id: GroupID) -> Bool {
         guard let group = self.table.wake(id), group.isLeader, group.replica.hasCommittedInTerm,
             !group.replica.isMembershipChanging, !group.replica.isTransferring, !self.turn.isStopping
@@ -100,7 +104,8 @@ package final class MemberChanger: CorePart {
             .votingChanged(group.id, member, votes: votes))
     }
 
-    /// One change at a time, and none by a register that is older than the one that the last change was made of:
+    /// Whether this leader may change the members now. Changes go one at a time, and never by a register that is older
+    /// than the one behind the last change. Otherwise a change could be undone:
     ///
     /// 1. Node 2 is removed. Its vote in a group is taken by the group's leader A, which is killed.
     /// 2. B leads next, and has not yet applied the catalog's entry: by its register node 2 belongs to the group.
@@ -111,7 +116,8 @@ package final class MemberChanger: CorePart {
             && self.knowsRoster(of: group)
     }
 
-    /// A register that a peer has told of may be newer than a placement:
+    /// Whether this node knows if the space is placed. A register that came from a peer may be newer than this node's
+    /// catalog, which has the placements:
     ///
     /// 1. A space on all nodes is placed, and then node 6 is added. The group's leader has heard only of the second.
     /// 2. It would make node 6 a voter, which finds that it is no holder, and deletes what it has acknowledged.
@@ -154,11 +160,12 @@ package final class MemberChanger: CorePart {
         self.standDown(in: group)
     }
 
-    /// Has the catalog retire those that committed memberships named once and no group names any more. Only who leads the
-    /// system group says so, and only while it sees every group that there is:
+    /// Asks the catalog to retire the disks that a committed membership once named, and that no group names any more.
+    /// Only the system group's leader does so, and only while it knows the members of every group:
     ///
     /// 1. Node 5 keeps no copy of the spaces that node 4 keeps, and no group of its own names node 4 any more.
-    /// 2. Did it conclude that node 4's disk is gone, it would tell all others, and a healthy disk would be refused for ever.
+    /// 2. If node 5 concluded that node 4's disk is gone, it would tell all others, and a healthy disk would be refused
+    /// for ever.
     func considerRetirements() {
         for group in self.table.groups where self.turn.hasAdvanced(group) {
             let committed = group.replica.committedMembership
@@ -187,7 +194,8 @@ package final class MemberChanger: CorePart {
         }
     }
 
-    /// Of a placed space the catalog has the members.
+    /// Whether this node knows the members of all groups. It need not hold a placed space, whose members are in the
+    /// catalog.
     private var seesAllGroups: Bool {
         self.catalog.spaces.spaces.allSatisfy { $0.placement != nil || self.table.groups[$0.group.id] != nil }
     }
@@ -199,14 +207,15 @@ package final class MemberChanger: CorePart {
         self.tell(.take(node), of: group, placement)
     }
 
-    /// Tells the catalog who the members are, where it has others, or holders that are none.
+    /// Reports a placed group's members to the catalog, if the catalog lists other members, or holders that are not
+    /// members.
     func considerSettling(_ group: Group) {
         guard group.isLeader, let placement = group.placement, group.replica.hasCommittedInTerm,
             !group.replica.isMembershipChanging, self.table.followed.isCurrent
         else { return }
         var members = group.replica.membership
         if group.replica.strategy.isAppointed {
-            // The catalog's own, and as new as the placement.
+            // Under an appointed primary, the members come from the catalog, and so are as new as the placement.
             guard let appointment = group.replica.appointment else { return }
             members = appointment.members
             members.registerVersion = placement.version
@@ -223,7 +232,7 @@ package final class MemberChanger: CorePart {
         self.tell(.settle(members, group.position(of: group.replica.commitIndex)), of: group, placement)
     }
 
-    /// One word at a time.
+    /// Sends a change of the placement to the catalog, unless this group's last one is still without an outcome.
     private func tell(_ change: SpacePlacement.Change, of group: Group, _ placement: SpacePlacement) {
         let system = self.table.wake(.system)!
         guard let host = group.host, system.origin.isEmpty || system.origin.firstUnapplied > host.lastWord else {
@@ -234,7 +243,8 @@ package final class MemberChanger: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// Whether some placed or supervised space has a copy at a node still: the cluster does not let go of it.
+    /// Whether a placed or supervised space still has a copy on the node. The cluster does not let go of the node until
+    /// none has.
     private func holdsCopies(_ node: NodeID) -> Bool {
         if let member = self.roster.register[node]?.member,
             self.table.groups.contains(where: { $0.isSupervised && $0.machine.needs(member) })
@@ -267,7 +277,8 @@ extension MemberChanger {
 
     func reviewRetirements() { self.departures.mayRetire = true }
 
-    /// Takes the vote of a node that is to have none, or lets go of it once it has stopped: one change at a time.
+    /// Takes the vote from a node that is to have none, or removes it once it has stopped. One change is made at a
+    /// time.
     func considerLeavers(in group: Group) {
         if group.replica.strategy.isAppointed { return self.considerPrimacy(in: group) }
         guard self.mayChangeMembers(of: group) else { return }
@@ -290,19 +301,21 @@ extension MemberChanger {
         }
     }
 
-    /// A change that the new voters cannot commit would stop the group, and could not be undone.
+    /// Whether a majority of these voters keeps up. A change that the new voters cannot commit would stop the group,
+    /// and could not be undone.
     private func canCommit(_ voters: [MemberID], in group: Group) -> Bool {
         2 * voters.count { $0 == self.configuration.me || self.keepsUp($0, in: group) } > voters.count
     }
 
-    /// How far a member's log goes is unknown until it has acknowledged something.
+    /// Whether the member is present and nearly caught up. Its log's end is unknown until it has acknowledged
+    /// something.
     private func keepsUp(_ member: MemberID, in group: Group) -> Bool {
         let (match, commit) = (group.replica.matchIndex(of: member), group.replica.commitIndex)
         let lag = group.replica.estimatedBytes(after: match) - group.replica.estimatedBytes(after: commit)
         return !self.roster.isGone(member) && match > 0 && !group.replica.isBehind(member) && lag <= Self.maxLagBytes
     }
 
-    /// This leader is not to count: it hands over, and not to one that is to go as well.
+    /// Hands over because this leader is to lose its vote. In a placed group, the successor is a node that is to stay.
     private func standDown(in group: Group) {
         var successor: NodeID?
         if let placement = group.placement {
@@ -316,13 +329,14 @@ extension MemberChanger {
 
     private func isToFollow(_ voter: MemberID, in membership: Membership, by wishes: any Roster) -> Bool {
         guard wishes.isLeaving(voter.node) else { return wishes.isAside(voter.node) }
-        // Its vote stays until the successor can have it (`considerReplacements`).
+        // The leaver keeps its vote until its successor can take it (`considerReplacements`).
         guard let successor = wishes.successor(of: voter.node, among: membership.voters), wishes.wants(successor)
         else { return true }
         return membership.voters.contains { $0.node == successor }
     }
 
-    /// Whether a leaver may be let go of: it has stopped, or does not although nothing keeps it.
+    /// Whether a leaver may be removed from a group: it has stopped, or has had no vote for a while. Waiting only for
+    /// it to stop could take for ever:
     ///
     /// 1. Node 1 is to leave, has no vote any more, and is killed before it hears so. The system group lets go of it.
     /// 2. It is started again. By its own log it has a vote in a group that was dropped meanwhile, and it stays.
@@ -340,7 +354,7 @@ extension MemberChanger {
 
     private static let patienceWithLeavers = Nanoseconds.seconds(2)
 
-    /// This node is to go, and has no vote left: nobody needs it.
+    /// Lets this node stop if it is to leave, and has no vote or copy that is still needed.
     func considerOwnLeave() {
         let me = self.configuration.me
         guard !self.hasLeft, !self.turn.isStopping, self.roster.register.isLeaving(me.node) else { return }
@@ -350,10 +364,11 @@ extension MemberChanger {
                     $0.voters.contains(me) || $0.outgoing.contains(me)
                 }
         }
-        // A catalog that knows of its leave has all copies that it was ever given.
+        // The local catalog must know of the leave, since only then does it list every copy that this node was ever
+        // given.
         let isFree =
             self.catalog.register.isLeaving(me.node) && !self.holdsCopies(me.node) && !self.tails.holdsOnlyCopyOfTail
-        // Forgotten by the catalog it is named by no group, whatever its own logs say.
+        // A node that the catalog has forgotten is named by no group, whatever its own logs say.
         guard !isNeeded && isFree || self.roster.register[me.node] == nil else { return }
         self.hasLeft = true
         self.effects.events.append(.left)

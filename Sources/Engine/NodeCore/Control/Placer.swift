@@ -26,14 +26,15 @@ final class Placer: CorePart {
 
     // MARK: The system group's leader
 
-    /// What placements were last found to need no change by.
+    /// The inputs with which the placements were last found to need no change.
     struct PlacementsSeen: Equatable {
         var catalog: CatalogSeen
         var nodes: [NodeID]
         var writers: [NodeID]
     }
 
-    /// A disk may fill while a copy moves to it.
+    /// Unfinished moves are checked again this often even if no input has changed, because a disk may fill while a copy
+    /// moves to it.
     private static let ticksBetweenLooksAtMoves: UInt64 = 50
 
     /// This node leads the system group, and its catalog has the results of all earlier decisions.
@@ -44,7 +45,8 @@ final class Placer: CorePart {
             && self.roster.register.version == self.catalog.register.version
     }
 
-    /// Wants copies elsewhere where nodes come or go, or a space is to have more or fewer. O(nodes) where nothing has changed.
+    /// Decides on new places for copies when nodes come or go, or a space is to have more or fewer. O(nodes) if nothing
+    /// has changed.
     func considerPlacements() {
         let system = self.table.wake(.system)!
         guard self.table.hasPlacedSpaces, self.mayDecidePlacements else { return }
@@ -59,17 +61,17 @@ final class Placer: CorePart {
         if changes.isEmpty { self.placementsSeen = seen } else { self.decisions.decide(.place(changes), in: system) }
     }
 
-    /// Who may be given a copy: not one that was added and has never come.
+    /// The nodes that may be given a copy. A node that was added but has never appeared is left out.
     func candidates(in register: NodeRegister) -> [NodeID] {
         register.nodes.filter {
             $0.part == .member && (self.roster.isUp($0.node) || self.system.replica.membership.names($0.node))
         }.map(\.node)
     }
 
-    /// What it takes to have spaces where they belong.
+    /// The changes that would put the spaces where they belong.
     struct Moves {
         var changes: [PlacementChange] = []
-        /// With the copies that the changes give out.
+        /// The nodes' budgets, including the copies that the changes assign.
         var budgets: [NodeID: NodeBudget]
         /// A clause about the first node that gets a copy for which it has no room, as no other has any.
         var shortage: String?
@@ -79,8 +81,8 @@ final class Placer: CorePart {
         Footprint(of: space.kind, self.table.status(of: space).size, self.memory.memoryUse(of: space.group.id))
     }
 
-    /// With the copies that the nodes have, and those that are on their way. A node that has not reported its
-    /// `max-memory` is taken to have this one's.
+    /// The nodes' budgets, with the copies that they have and those that are on their way. A node that has not reported
+    /// its `max-memory` is assumed to have as much as this one.
     func budgets(of nodes: [NodeID], with spaces: some Sequence<(Space, Footprint)>) -> [NodeID: NodeBudget] {
         var budgets: [NodeID: NodeBudget] = [:]
         for node in nodes {
@@ -99,7 +101,8 @@ final class Placer: CorePart {
         return budgets
     }
 
-    /// Not of a copy that has only left its in-sync set, unless another waits to be replaced.
+    /// Whether the node is receiving a new copy. A copy that has only left its in-sync set is not new, unless another
+    /// copy waits to be replaced.
     private func isMakingCopy(of space: Space, at node: NodeID) -> Bool {
         guard let placement = space.placement, placement.wants(node),
             !placement.members.voters.contains(where: { $0.node == node })
@@ -108,7 +111,8 @@ final class Placer: CorePart {
             || placement.holders.contains(where: placement.isLeaving)
     }
 
-    /// Also of spaces and nodes as a command would have them. O(spaces x nodes).
+    /// The moves for these spaces and this register, which may be hypothetical, to preview a command. O(spaces x
+    /// nodes).
     func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
         let (nodes, layout) = (self.candidates(in: register), self.table.layout)
         let sizes = spaces.map(self.footprint)
@@ -148,13 +152,15 @@ final class Placer: CorePart {
         return moves
     }
 
-    /// `kintsugi recover` has made a cluster of this disk, with a copy of the space on it.
+    /// Whether this node inherits the space: `kintsugi recover` has made a cluster of this disk, which has a copy of
+    /// it.
     func isHeir(of space: Space) -> Bool {
         let id = space.group.id
         guard self.table.isAlone, space.placement?.members.all.contains(self.configuration.me) == false else {
             return false
         }
-        // It is open if the catalog began with it on all nodes. `default` cannot be dropped, and starts empty without a copy.
+        // The group is already open if the catalog began with it on all nodes. `default` cannot be dropped, so it is
+        // inherited even without a copy, and then starts empty.
         return self.table.groups[id].map { $0.placement == nil }
             ?? (self.table.recovered[id]?.isDropped == false || id == .default)
     }
@@ -162,7 +168,7 @@ final class Placer: CorePart {
 
 /// A spare takes a lost node's place without a command, where `replaceAfter` says so.
 ///
-/// One node at a time, and only while all others that vote are well:
+/// Only one node is replaced at a time, and only while all other voters are up. Otherwise:
 ///
 /// 1. A switch fails, and with it two of seven nodes, for longer than `replaceAfter`.
 /// 2. Each is replaced, one after the other: everything that they hold is copied, though it is all there.
@@ -173,7 +179,7 @@ extension Placer {
     func considerSpares() {
         guard let patience = self.configuration.replaceAfter else { return }
         let system = self.table.wake(.system)!
-        // One that was added and has not come yet is not lost.
+        // Only voters can be lost. A node that was added and has not appeared yet is none.
         let lost = system.replica.membership.voters.filter { !self.roster.isUp($0.node) }
         guard lost.count == 1, let node = lost.first?.node,
             self.roster.register.version == 0 || self.roster.register.wants(node)
@@ -192,7 +198,8 @@ extension Placer {
         self.effects.events.append(.replaced(node, by: spare.node))
     }
 
-    /// Of those whose disks take writes, the one that shares the least with the zones of the other voters.
+    /// The spare that replaces a lost node: of those whose disks take writes, the one whose zone the other voters crowd
+    /// least.
     private func spare(for lost: NodeID) -> NodeRegister.Node? {
         let layout = self.table.layout
         let others = self.table.nodes.filter { $0.node != lost }.map { layout.zone(of: $0.node) }
@@ -201,7 +208,8 @@ extension Placer {
         }
     }
 
-    /// Not one that is dead, and stays in the register only as the last copies of some space are with it: that may last for ever.
+    /// Whether a leaving node still has something to hand over. A dead node that stays in the register only because it
+    /// has some space's last copies does not count, since that may last for ever.
     private func isHandingOver(_ node: NodeRegister.Node) -> Bool {
         node.isLeaving
             && (self.roster.isUp(node.node)

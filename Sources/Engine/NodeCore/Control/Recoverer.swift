@@ -5,14 +5,14 @@ package import Replication
 /// What this node has of a group whose copies the catalog counts.
 package struct CopyStatus: Sendable {
     package var leads: Bool
-    /// Of the log's last entry.
+    /// The term and the index of the log's last entry.
     package var term: Term
     package var index: LogIndex
     package var isWhole: Bool
 }
 
-/// A space whose copies that counted are all gone for good. Nobody leads it by itself any more: what is left is older, and only a
-/// person may say that it is to do (`kintsugi space recover`).
+/// Recovers a space whose copies that counted are all gone for good. Such a space gets no leader by itself, because the
+/// remaining copies may lack acknowledged writes. Only an operator may accept that loss (`kintsugi space recover`).
 package final class Recoverer: CorePart {
     private let journal: JournalBatcher
     private let book: IncidentBook
@@ -40,13 +40,13 @@ package final class Recoverer: CorePart {
             isWhole: group.canLead)
     }
 
-    /// A primary that waits for copies which are away, and which it may not dismiss, takes no writes.
+    /// Whether the primary takes no writes, because it waits for absent copies that it may not dismiss.
     private func lacksVoters(_ group: Group) -> Bool {
         self.disks.lacksCopies(group)
             && self.catalog.records.ofAppointed(group.id)?.counting.contains(where: self.roster.isAway) ?? false
     }
 
-    /// For the ledger.
+    /// Describes a recovery for the ledger.
     package func change(by recovery: Recovery) -> LegacyRecord.GroupChange {
         let record = self.catalog.records[recovery.group] ?? .ofVotingGroup
         let node = recovery.primary.member.node
@@ -54,8 +54,9 @@ package final class Recoverer: CorePart {
         return record.changeByRecovery(of: recovery.group, from: former?.node ?? node, to: node)
     }
 
-    /// This node's copy is to be the first of a new era.
-    /// - Parameter compared: nodes whose copies are no better.
+    /// The recovery that makes this node's copy the first of a new era.
+    ///
+    /// - Parameter compared: the nodes whose copies are known to be no better.
     package func recovery(of space: Space, compared: [NodeID]) throws(CatalogRefusal) -> Recovery {
         guard let group = self.table.wake(space.group.id) else { return try self.emptyRecovery(of: space) }
         let record = self.catalog.records[group.id] ?? .ofVotingGroup
@@ -83,7 +84,7 @@ package final class Recoverer: CorePart {
         return recovery
     }
 
-    /// No node that can be reached has a copy of the cache, and this one is to begin an empty one.
+    /// The recovery that starts a cache empty on this node, because no reachable node has a copy of it.
     private func emptyRecovery(of space: Space) throws(CatalogRefusal) -> Recovery {
         let id = space.group.id
         guard space.rules.holdsKeys, let placement = space.placement else {
@@ -104,7 +105,7 @@ package final class Recoverer: CorePart {
             throw CatalogRefusal("node \(self.configuration.me.node) takes no copies: name another one with --from")
         }
         let record = self.catalog.records[id] ?? .ofVotingGroup
-        // A member that is no holder any more has deleted its copy, and its disk is in use.
+        // A member that is no longer a holder is not given up: it has deleted its copy, and its disk is still in use.
         let lost = placement.members.all.filter { placement.holders.contains($0.node) }
         var recovery = Recovery(
             group: id, madeOf: record.version, primary: self.turn.present, end: GroupRecord.LogEnd(index: 0, term: 0),
@@ -114,7 +115,7 @@ package final class Recoverer: CorePart {
         return recovery
     }
 
-    /// A disk is put aside with all that is on it, and may have what another space cannot do without.
+    /// Whether another space depends on these disks. A disk that is given up is put aside with everything on it.
     private func areNeeded(_ disks: [MemberID], besides id: GroupID) -> Bool {
         if !self.spaces(needing: disks, besides: id).isEmpty { return true }
         return self.table.spaces.contains { other in
@@ -125,7 +126,8 @@ package final class Recoverer: CorePart {
         }
     }
 
-    /// A space on all nodes cannot keep the disks in use. Other such spaces do not hold it up, or none could be the first.
+    /// Refuses to give up disks that another space depends on, since the recovery of a space on all nodes cannot keep
+    /// them in use. Other spaces on all nodes do not hold it up, or none of them could be recovered first.
     private func checkGivingUp(_ disks: [MemberID], for id: GroupID) throws(CatalogRefusal) {
         func names(_ spaces: [Space]) -> String { spaces.map { "'\($0.name)'" }.joined(separator: ", ") }
         let waiting = self.spaces(needing: disks, besides: id)
@@ -142,7 +144,8 @@ package final class Recoverer: CorePart {
         }
     }
 
-    /// PostgreSQL's copies and a bucket's chunks can be on fewer nodes than their group.
+    /// Whether these disks may hold the only copy of some of the space's data. PostgreSQL's copies and a bucket's
+    /// chunks can be on fewer nodes than their group.
     private func mayHaveContents(_ space: Space, onlyOn disks: [MemberID]) -> Bool {
         let absent = disks.map(\.node).filter { !self.roster.isUp($0) }
         guard !absent.isEmpty else { return false }
@@ -199,7 +202,8 @@ extension Recoverer {
         }
     }
 
-    /// Every majority includes a restored node, and every voter's log ends below what such a node demands.
+    /// Whether no voter can win an election: every majority includes a restored node, and every voter's log ends below
+    /// what such a node demands.
     private func isUnelectable(_ group: Group, after restoration: Restoration) -> Bool {
         guard let placement = group.placement else { return false }
         let floor = max(group.durableEnd, placement.floor)
@@ -240,7 +244,8 @@ extension Recoverer {
         return self.table.groups[log.group].map { $0.durableEnd >= log.position } ?? true
     }
 
-    /// Until then this node must not look sound to it: it would set aside a disk that may have some group's most advanced log.
+    /// Whether a restored member has returned and knows of the restoration. Until then, this node must not look sound
+    /// to it, or the member would set aside a disk that may have some group's most advanced log.
     private func isBack(_ member: MemberID) -> Bool {
         guard member != self.configuration.me, let at = self.roster.place(ofPeer: member.node) else { return true }
         return self.roster.peers[at].run != 0
