@@ -8,9 +8,9 @@ package struct ReplicaInspection: Sendable {
     package var term: Term
     package var commit: LogIndex
     package var applied: LogIndex
-    /// Never to be taken back.
+    /// The index up to which no failover takes entries back.
     package var agreed: LogIndex
-    /// Of the last applied entry, where another may take its place; else 0.
+    /// The term of the last applied entry, under a strategy that may take applied entries back. Otherwise 0.
     package var appliedTerm: Term
     /// Last index that is gone from memory.
     package var base: LogIndex
@@ -18,15 +18,15 @@ package struct ReplicaInspection: Sendable {
     /// Bytes of log in memory, about, and its limit.
     package var logBytes: Int
     package var maxLogBytes: Int
-    /// Of the committed membership; none while a change is under way.
+    /// The voters of the committed membership. Empty while a change is under way.
     package var voters: [MemberID]
-    /// By its vote, and not by the catalog's word.
+    /// Whether the group elects its leader, instead of having one appointed by the catalog.
     package var isElected: Bool
     /// The first entry that is missing.
     package var firstHole: LogIndex?
-    /// Of a leader: its commit index is the group's.
+    /// The replica leads and has committed in its term, so its commit index is the group's.
     package var hasCommittedInTerm: Bool
-    /// Another one where the state was made anew, or another one took its place.
+    /// Changes whenever the state is rebuilt or replaced.
     package var stateVersion: UInt64
     /// There is an applied state to serve from.
     package var hasState: Bool
@@ -48,12 +48,12 @@ extension NodeCore {
             hasState: group.hasState)
     }
 
-    /// The groups whose reads it would answer by lease at that instant, or by the time of its last turn.
+    /// The groups whose reads this node would answer by lease at `now`, which defaults to the time of its last turn.
     package func leases(at now: Instant? = nil) -> [(group: GroupID, term: Term)] {
         self.table.groups.filter { $0.replica.holdsLease(at: now ?? self.now) }.map { ($0.id, $0.replica.term) }
     }
 
-    /// The groups that it leads and has committed in.
+    /// The groups that this node leads, and in whose present term it has committed.
     package var servedTerms: [(group: GroupID, term: Term)] {
         self.table.groups.filter { $0.replica.hasCommittedInTerm }.map { ($0.id, $0.replica.term) }
     }
@@ -90,8 +90,8 @@ extension NodeCore {
         self.table.groups[id]?.replica.log.holes.contains { $0.index == index } ?? false
     }
 
-    /// Of the applied state, sessions included: equal on all replicas at equal applied indexes. Nil while a state is
-    /// read back. O(sessions), and for the catalog O(state).
+    /// The digest of the applied state, including its sessions. It is equal on all replicas at equal applied indexes,
+    /// and nil while there is no complete state. O(sessions), and for the catalog O(state).
     package func stateDigest(_ id: GroupID) -> Hash128? {
         guard let group = self.table.groups[id], group.hasState, !group.isMidEntry else { return nil }
         return group.sessions.digest(
@@ -117,7 +117,7 @@ extension NodeCore {
         return true
     }
 
-    /// Bytes of replies that the sessions of a group keep, the most of one of them.
+    /// The most bytes of replies that any one session of the group keeps.
     package func keptReplyBytes(_ id: GroupID) -> Int {
         self.table.groups[id]?.sessions.sessions.map(\.keptBytes).max() ?? 0
     }

@@ -45,7 +45,8 @@ extension NodeCore {
         self.state.scrub.rewriteRot()
         let isBatch = !self.effects.records.isEmpty || self.effects.beginsSegment
         if !isBatch, self.journal.isIdle {
-            // Nothing of this turn nor of an earlier one waits for the disk: what was to follow a write is true already.
+            // No write of this or an earlier turn waits for the disk, so what these messages promise is durable
+            // already.
             self.effects.messages.append(contentsOf: awaiting.messages)
             for (id, write) in awaiting.tickets {
                 guard let group = self.table.wake(id) else { continue }
@@ -61,8 +62,10 @@ extension NodeCore {
         self.state.scrub.rotGathered(ticket: awaiting.ticket)
     }
 
-    /// Everything up to `ticket` is durable. `bytes`: what the disk got since the last call; small batches take several
-    /// times what is in them.
+    /// Releases what waited for the batches up to `ticket`, which are durable now.
+    ///
+    /// - Parameter bytes: what the disk has written since the last call. Small batches take several times their
+    ///   contents.
     package func journalCompleted(_ ticket: UInt64, bytes: Int) {
         self.journal.wrote(bytes, now: self.now)
         self.disks.noteSync(of: bytes)
@@ -70,7 +73,8 @@ extension NodeCore {
         while let first = self.journal.takeCompleted(through: ticket) {
             for mark in first.marks {
                 guard let named = self.table.wake(mark.group) else {
-                    // It is dropped. Its files go when its journal says so, which an earlier snapshot's record does not.
+                    // The group is dropped. Its files are deleted only once the record of the drop is durable. An
+                    // earlier snapshot's mark does not suffice, because a restart would still need that snapshot.
                     if mark.index == .max {
                         self.effects.obsoleteSnapshots.append((mark.group, below: .max, keeping: []))
                     }
@@ -101,7 +105,8 @@ extension NodeCore {
         if self.disks.changeDisk({ $0.recovered() }) { self.eligibility.superviseEligibility() }
     }
 
-    /// Of everything up to `ticket` the hard states are durable, and nothing else is known to be: votes leave.
+    /// Up to `ticket`, the hard states are durable, though nothing else is known to be. That is enough to send the
+    /// votes.
     package func journalPromised(_ ticket: UInt64) {
         let promised = self.journal.takeVotes(through: ticket)
         self.effects.messages.append(contentsOf: promised.messages)
@@ -111,8 +116,11 @@ extension NodeCore {
         }
     }
 
-    /// How long this node's oldest write has been with the disk; 0 where there is none. A leader that cannot write hands
-    /// over: its followers could go on committing without it, but nothing it promises would outlive it.
+    /// Judges this node's disk by how long its oldest write has been waiting, which is 0 if there is none. A leader
+    /// that cannot write hands over: its followers could commit without it, but nothing that it promises would outlive
+    /// it.
+    ///
+    /// Time in which the node was frozen does not count:
     ///
     /// 1. A laptop with the whole cluster on it sleeps for an hour, each node's disk with a write under way.
     /// 2. It wakes. No disk has taken an hour, and none is to be called stuck before it has had time to answer.

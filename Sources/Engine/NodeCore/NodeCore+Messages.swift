@@ -13,13 +13,14 @@ extension NodeCore {
         if case .nodes(let register, let members, let index) = message {
             return self.follower.receiveNodes(register, system: members, index: index)
         }
-        // Of a disk in whose place another has come only that counts.
+        // A retired disk may send only the messages above. It must not vote or acknowledge, and a lost disk must not
+        // answer.
         guard !self.proof.runMemory.runs.isRetired(member), !self.proof.identity.isLost else { return }
         switch message {
         case .history, .runs, .nodes:
             break
         case .replica(let message):
-            // A message is its sender's only if the connection says so too.
+            // The sender that a message names must be the member at the other end of the connection.
             guard message.from == member, message.to == self.configuration.me else { return }
             guard let group = self.table.wake(message.group) else { return self.follower.keepEarly(message) }
             guard !self.peerWatch.histories.landmarks.forbids(message, in: group) else { return }
@@ -86,7 +87,8 @@ extension NodeCore {
     }
 
     private func receiveForward(_ forward: Forward) {
-        // Where we do not lead, the origin finds out by itself and sends again: nothing to say.
+        // A node that does not lead drops the block without a reply. The origin learns of the leader by itself, and
+        // sends again.
         guard let group = self.table.wake(forward.group), group.isLeader, !group.replica.isRecovering else { return }
         let block = forward.block
         if block.count == 0 {
@@ -144,10 +146,10 @@ extension NodeCore {
         }
     }
 
-    /// The data connection to a node is up, and this is who it is: any incarnation of a known node that has the
-    /// cluster's key. What it says counts as far as the groups' logs name it.
+    /// The data connection to a node is up. The peer may be any incarnation of a known node that has the cluster's key.
+    /// Its messages count only in the groups whose logs name it as a member.
     ///
-    /// - Parameter version: the highest that its program knows.
+    /// - Parameter version: the highest version that the peer's program knows.
     package func peerConnected(_ member: MemberID, history: RunHistory, version: UInt16 = WireCodec.highestVersion) {
         guard let at = self.roster.peers.firstIndex(where: { $0.member.node == member.node }) else { return }
         let isSame = self.peerWatch.noteConnection(of: member, at: at, history: history, version: version)
@@ -162,9 +164,9 @@ extension NodeCore {
             }
             group.replica.connected(member, now: self.now, into: &group.effects)
             self.state.sender.resumeSending(group, to: member)
-            // What was on the connection before is lost: all of it goes out again at once.
+            // Whatever was on the old connection is lost, so all unanswered requests go out again at once.
             if group.servedBy?.leader == member.node { group.askAgain(ofNewLeader: false, now: self.now) }
-            // What another run said it may not have any more.
+            // A new run of the peer may no longer have the states whose digests an earlier run reported.
             if !isSame { group.digests.forget(member.node) }
         }
         self.visits.endVisits(with: member.node)

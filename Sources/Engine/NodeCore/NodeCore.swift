@@ -108,7 +108,7 @@ package final class NodeCore: CorePart {
             health: self.health, detector: detector)
         super.init(table)
         for group in recovered.values.sorted(by: { $0.group < $1.group }) where group.isDropped {
-            // Whether its files went is not known.
+            // A crash may have come before the dropped group's files were deleted, so they are deleted again.
             self.effects.obsoleteSnapshots.append((group.group, below: .max, keeping: []))
         }
         self.follower.open(.system, .standard, .consensus, founders: configuration.founders)
@@ -141,7 +141,7 @@ package final class NodeCore: CorePart {
     /// The earliest instant at which there is something to do without further input.
     package var deadline: Instant? { self.table.agenda.deadline }
 
-    /// Something that takes time was waited for: called every 20 ms; every 40 where nothing else comes in.
+    /// Runs the timeouts and the periodic work. It is called every 20 ms, or every 40 ms if no other input arrives.
     package func tick() {
         self.desk.takeOffPause()
         self.desk.holds.endOverdue()
@@ -207,14 +207,16 @@ package final class NodeCore: CorePart {
         self.bulk.tick()
     }
 
-    /// Where nothing is under way, nothing is looked after more than a few times a second, unless a time has come.
+    /// Whether the group needs this tick. A quiet group is looked at only a few times a second, unless a deadline has
+    /// come.
     private func isDueForTick(_ group: Group) -> Bool {
         if group.id <= .default || self.turn.isTurnOfQuiet(group.id) { return true }
         if group.isDue || self.turn.hasAdvanced(group) {
             group.wasQuiet = group.isQuiet && !(self.memory.areLogsLong && group.replica.logBytes != group.countedLog)
             group.awaitsTime = group.wasQuiet && group.isLeader && group.halt == nil && group.machine.nextChange != nil
         }
-        // Readers find bad pages on threads of their own.
+        // Bad pages are checked at every tick, because readers find them on their own threads, without waking the
+        // group.
         if !group.wasQuiet || group.hasBadPages { return true }
         if let deadline = group.deadline, deadline <= self.now { return true }
         return group.awaitsTime && self.table.isTimeDue(for: group)
@@ -222,8 +224,10 @@ package final class NodeCore: CorePart {
 
     // MARK: The turn
 
-    /// Moves everything on that the inputs since `begin` made possible.
-    /// - Parameter now: read after the last of them. Leases rest on that, as the process may have been paused since `begin`.
+    /// Does everything that the inputs since `begin` have made possible.
+    ///
+    /// - Parameter now: a time that was read after the last of those inputs. Leases depend on that, because the process
+    ///   may have been paused since `begin`.
     package func endTurn(now: Instant) {
         self.turn.reach(now, wall: self.wall)
         self.table.agenda.takeDue(self.advance)
@@ -282,7 +286,7 @@ package final class NodeCore: CorePart {
         group.deadline = group.replica.deadline
     }
 
-    /// Carries over what the replica wants done.
+    /// Moves the replica's effects into the node's, or to the parts that handle them.
     func drain(_ group: Group) {
         for message in group.effects.sendNow { self.effects.messages.append((message.to.node, .replica(message))) }
         group.effects.sendNow.empty()
@@ -363,7 +367,8 @@ package final class NodeCore: CorePart {
             }
         }
         self.reporter.tick()
-        // The account of this stop is worth a moment, not more: where all nodes stop at once nobody is left to take it.
+        // The stop waits only briefly to be recorded in the ledger. If all nodes stop at once, none is left to record
+        // it.
         let isAccountKept =
             self.reporter.hasReportedStop || self.now - self.turn.stopBegan >= Self.patienceForAccount
         let isQuiet =
@@ -377,7 +382,8 @@ package final class NodeCore: CorePart {
 }
 
 extension Array {
-    /// Keeps the capacity. Most lists of effects have never had an element, and then `removeAll` takes its slow way.
+    /// Removes all elements and keeps the capacity. Most lists of effects have never had an element, and `removeAll`
+    /// takes its slow path for those.
     @inline(__always)
     mutating func empty() {
         if self.count == 1 { self.removeLast() } else if !self.isEmpty { self.removeAll(keepingCapacity: true) }

@@ -4,7 +4,7 @@ package import Replication
 
 /// Decides what a node does to enforce the catalog's users and keys. A cluster that has never changed either sends nothing.
 package struct AccessFollower {
-    /// The shell carries them out in order, so that nothing is confirmed before it is in force.
+    /// An action for the shell. It must carry steps out in order, so that nothing is confirmed before it is in force.
     package enum Step: Equatable {
         /// The servers enforce this table from now on.
         case publish(AccountTable, leaseEnd: Instant)

@@ -7,16 +7,16 @@ package import Replication
 /// 2. A revocation commits. Every read that began before it gives a lease that ends within `length`.
 /// 3. The revoking command returns when all nodes have confirmed it, or when that long has passed (`Revocation`).
 package struct AccessLease {
-    /// Of every real node. The simulator's runs are short, and so are its leases.
+    /// The lease of every real node. The simulator uses shorter ones, because its runs are short.
     package static let standardLength = Nanoseconds.seconds(5)
     private static let renewalsPerLength: UInt64 = 5
 
     package let length: Nanoseconds
-    /// The newest that the catalog has had.
+    /// The newest table that the catalog has had.
     package private(set) var table = AccountTable()
     package private(set) var end = Instant(nanoseconds: 0)
     private var renewalDue = Instant(nanoseconds: 0)
-    /// Of the read that is under way.
+    /// When the read that is under way began.
     private var readBegan: Instant?
 
     init(length: Nanoseconds) { self.length = length }

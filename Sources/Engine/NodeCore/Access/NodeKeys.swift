@@ -18,7 +18,8 @@ package struct NodeKeys {
 
     /// What the node proves itself with, and accepts.
     package private(set) var ring: KeyRing
-    /// What it may confirm. Each start saves its ring again, which may have come from a flag or from one of two copies.
+    /// The version that is durable, and so may be confirmed. It starts at 0 so that each start saves its ring again,
+    /// since that may have come from a flag or from only one of two copies.
     private(set) var savedVersion: UInt64 = 0
     /// The last save failed.
     package private(set) var isFailing = false

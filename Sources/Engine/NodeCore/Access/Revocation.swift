@@ -3,11 +3,11 @@ package import Replication
 
 /// A change of users that has committed. It may return once `isConfirmed`, or after `patience`: see `AccessLease`.
 package struct Revocation {
-    /// The lease and a twentieth, because clocks run at different rates.
+    /// The lease's length plus a twentieth, because clocks run at different rates.
     package let patience: Nanoseconds
     private let replacedGeneration: UInt64
 
-    /// - Parameter generation: of the table that the change replaced.
+    /// - Parameter generation: the generation of the table that the change replaced.
     package init(replacing generation: UInt64, under lease: AccessLease) {
         self.replacedGeneration = generation
         self.patience = lease.length + lease.length / 20

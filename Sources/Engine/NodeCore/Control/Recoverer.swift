@@ -244,8 +244,8 @@ extension Recoverer {
         return self.table.groups[log.group].map { $0.durableEnd >= log.position } ?? true
     }
 
-    /// Whether a restored member has returned and knows of the restoration. Until then, this node must not look sound
-    /// to it, or the member would set aside a disk that may have some group's most advanced log.
+    /// Whether a restored member has returned in a run that is no longer stale. Until then, this node must not look
+    /// sound to it, or the member would set aside a disk that may have some group's most advanced log.
     private func isBack(_ member: MemberID) -> Bool {
         guard member != self.configuration.me, let at = self.roster.place(ofPeer: member.node) else { return true }
         return self.roster.peers[at].run != 0

@@ -17,7 +17,7 @@ package final class CopyFetcher: CorePart {
     private static let progressInterval = Nanoseconds.milliseconds(500)
     /// A question for entries is repeated after so long.
     private static let patience = Nanoseconds.seconds(1)
-    /// So long a copy waits for a holder of its snapshot, while a leader could offer another.
+    /// How long a copy waits for a peer that holds its snapshot, while a leader could offer another.
     private static let patienceForHolder = Nanoseconds.seconds(5)
 
     private let journal: JournalBatcher
@@ -39,7 +39,8 @@ package final class CopyFetcher: CorePart {
 
     // MARK: Beginning and end
 
-    /// For the first piece of a snapshot. One that is whole already, or that this log leads up to, needs no spool.
+    /// Begins a copy at the first piece of a snapshot. No spool is needed if that piece is the whole snapshot, or if
+    /// this log already reaches it.
     func considerBeginning(with piece: SnapshotPiece, from leader: MemberID, in group: Group) {
         guard group.copying == nil, piece.term != 0, piece.bytes.count < piece.size, self.hasRoomForSpool,
             self.roster.drivesCopies(with: leader.node), Self.needs(piece.mark, group)
@@ -59,11 +60,12 @@ package final class CopyFetcher: CorePart {
 
     private var hasRoomForSpool: Bool { self.disks.disk.isWell && !self.disks.room.isShort(for: .contents) }
 
-    /// A snapshot that is on its way is left alone, because its leader may still complete it.
+    /// Ends the copy and drops its spool. A snapshot that is on its way is left alone, because the leader may still
+    /// complete it.
     func end(copyOf group: Group) {
         guard group.copying.take() != nil else { return }
         self.effects.snapshots.append(.dropSpool(group.id))
-        // This follows the word that the snapshot is installed, which waits for the journal.
+        // This message must follow the reply that the snapshot is installed, which also waits for the journal.
         for node in self.lenders { self.journal.sendWhenDurable(.copy(CopyMessage(group.id, .ended)), to: node) }
         self.effects.wantsTurn = true
     }
@@ -154,13 +156,14 @@ package final class CopyFetcher: CorePart {
         self.roster.send(question, ofCopyOf: group.id, to: leader.node)
     }
 
-    /// So little is left in the spool that the leader's own log will still have what follows it.
+    /// Whether so little is left in the spool that the leader's own log will still have what follows it.
     private func isAboutToEnd(_ copy: IncomingCopy, _ group: Group) -> Bool {
         copy.isInstalled && copy.hasAllEntries && copy.confirmedTerm == group.replica.term && !group.replica.isDetached
             && copy.spool.unreadBytes <= self.stepBytes(of: group)
     }
 
-    /// Only the leader of this replica's term is heard. An earlier leader could still send entries that contradict these.
+    /// Spools entries from the leader of this replica's term. Others are ignored, because an earlier leader could still
+    /// send entries that contradict the present one's.
     func receive(
         _ entries: [Entry], after index: LogIndex, areAll: Bool, in term: Term, from member: MemberID, for group: Group
     ) {
@@ -192,7 +195,7 @@ package final class CopyFetcher: CorePart {
     /// The bytes that go from the spool into the log at once.
     private func stepBytes(of group: Group) -> Int { max(1, min(1 << 20, self.memory.maxLogBytes(of: group) / 16)) }
 
-    /// After each turn's entries are applied.
+    /// Moves entries from the spool into the log. It is called after each turn's entries are applied.
     func advance(copyOf group: Group) {
         guard let copy = group.copying, copy.isInstalled else { return }
         guard self.canGoOn(copy, group) else { return self.end(copyOf: group) }

@@ -41,7 +41,7 @@ final class CopyLender: CorePart {
         copy.heardAt = self.now
         copy.snapshot = self.snapshot(for: copy, in: group)
         group.lent[member] = copy
-        // After its last piece, a transfer waits for the word that its snapshot is installed.
+        // After its last piece, a transfer stays open until the peer reports that the snapshot is installed.
         if progress.snapshot != 0, let transfer = group.outgoing.first(where: { $0.to == member }) {
             let hasOtherSource = progress.wantedOffset == nil && progress.bytesLeft > 0
             if hasOtherSource || transfer.mark.index != progress.snapshot { self.sender.stopSending(group, to: member) }
@@ -95,7 +95,7 @@ final class CopyLender: CorePart {
             return 0
         }
         let agreed = group.replica.agreedIndex
-        // The peer takes an answer into its log whole.
+        // The answer must be small compared with the log's limit, because the peer takes it into its log whole.
         let limit = min(Self.piecesInAnswer * pieceBytes, group.replica.configuration.maxLogBytes / 8)
         var entries: [Entry] = []
         var bytes = 0
@@ -113,7 +113,8 @@ final class CopyLender: CorePart {
 
     // MARK: The end
 
-    /// The leader finds out anew what the peer has, unless its own snapshot is still on its way and of use.
+    /// Forgets a peer's copy. The leader then finds out anew what the peer has, unless its own snapshot is still on its
+    /// way and of use.
     func forget(copyBy member: MemberID, in group: Group) {
         guard group.lent[member] != nil else { return }
         group.lent[member] = nil
@@ -124,7 +125,7 @@ final class CopyLender: CorePart {
         group.replica.snapshotFailed(to: member, now: self.now, into: &group.effects)
     }
 
-    /// At each tick.
+    /// At each tick, forgets silent copies and updates the pressure on writers.
     func superviseCopies(of group: Group) {
         guard !group.lent.isIdle else { return }
         for copy in group.lent.all where self.roster.silence(of: copy.member.node, since: copy.heardAt) > Self.memory {

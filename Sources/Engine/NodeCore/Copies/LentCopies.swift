@@ -5,7 +5,7 @@ import Replication
 struct LendableSnapshot {
     let mark: SnapshotMark
     let standing: SnapshotStanding
-    /// An estimate.
+    /// An estimate of the snapshot's size in bytes.
     let size: UInt64
 }
 

@@ -5,13 +5,13 @@ import Replication
 
 /// The account of a spool file: agreed entries that follow a snapshot, and wait on the disk until it is installed.
 struct LogSpool {
-    /// Batches that may be with the disk. Beyond them, no more entries are asked for.
+    /// How many batches may be waiting for the disk. No more entries are requested while that many are.
     private static let maxWrites = 4
 
     private let group: GroupID
     /// Tells this spool's results from those of an earlier one.
     let number: UInt64
-    /// The newest entry. In the beginning it is that of the snapshot.
+    /// The index and hash of the newest entry. At first they are those of the snapshot.
     private(set) var lastIndex: LogIndex
     private(set) var lastHash: Hash128
     /// The lengths of the batches that have not been read, oldest first.
@@ -32,7 +32,8 @@ struct LogSpool {
     var isEmpty: Bool { self.batches.isEmpty && !self.isReading }
     var hasRoom: Bool { self.writes < Self.maxWrites }
 
-    /// Nil, and nothing changes, unless the entries continue the spool by their hashes.
+    /// Returns the request that writes the entries. If they do not continue the spool by their hashes, it returns nil
+    /// and changes nothing.
     mutating func append(_ entries: [Entry]) -> SnapshotRequest? {
         var index = self.lastIndex
         var hash = self.lastHash

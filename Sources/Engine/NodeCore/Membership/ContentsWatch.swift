@@ -10,7 +10,7 @@ struct ContentsRecovery {
         var ticket: UInt64
         /// The asker had applied the catalog up to here, so it knows no spaces of later entries.
         var catalogIndex: LogIndex
-        /// Nil until this node's catalog is as far.
+        /// The round that will answer the question. Nil until this node's catalog has reached `catalogIndex`.
         var round: UInt64?
     }
 
@@ -32,15 +32,15 @@ struct ContentsRecovery {
     /// The earliest round that each space has not completed.
     var owed: [GroupID: UInt64] = [:]
     var progress: [GroupID: ContentsProgress] = [:]
-    /// Files of chunks that the start missed, until their chunks are back.
+    /// How many files of chunks were missing at the start. It is reset when their chunks are back.
     var missingFiles = 0
-    /// At most one of each peer.
+    /// The peers' open questions, at most one from each.
     var questions: [Question] = []
     var inquiries: [NodeID: Inquiry] = [:]
     var tickedAt: Instant?
     /// Whether one of `groups` has applied entries or changed its state since the shell was last told.
     var hasApplied = false
-    /// Of the view that the shell was last woken for.
+    /// The state for which the shell was last woken, so that it is woken only when that changes.
     var announced: (round: UInt64, voters: LogIndex, reachable: Int, version: UInt16) = (0, 0, 0, 0)
 }
 
@@ -132,14 +132,16 @@ package final class ContentsWatch: CorePart {
 
     var lacksContents: Bool { self.chunks.groups.contains { self.lacksContents(of: $0) } }
 
-    /// A space that waits for an absent primary cannot be checked, and does not hold up the others.
+    /// Whether the space has completed the round. A space that waits for an absent primary cannot be checked, and
+    /// counts as complete, so that it does not hold up the others.
     private func hasCompleted(_ round: UInt64, in id: GroupID) -> Bool {
         !self.owes(round, in: id) || self.table.groups[id].map { self.table.isStranded($0) } ?? false
     }
 
     private func owes(_ round: UInt64, in id: GroupID) -> Bool { self.chunks.owed[id] ?? .max <= round }
 
-    /// Whether a peer has said since its return that it holds the chunks. One that is too old to be asked is believed.
+    /// Whether a peer has said since its return that it holds the chunks. A peer whose program is too old to be asked
+    /// is assumed to hold them.
     package func hasContents(_ node: NodeID) -> Bool {
         guard !self.chunks.groups.isEmpty, let at = self.roster.place(ofPeer: node),
             self.roster.peers[at].version >= Feature.contentInquiries.version
@@ -148,7 +150,8 @@ package final class ContentsWatch: CorePart {
             ?? false
     }
 
-    /// Chunks follow the voters of the system group. Caches and databases do not wait for them.
+    /// Whether the node's chunks allow it a vote in the group. Buckets wait for them, and so does the system group,
+    /// because chunks are placed on its voters. Caches and databases do not wait.
     func mayVoteByContents(_ node: NodeID, in id: GroupID) -> Bool {
         (id != .system && self.catalog.spaces[id]?.rules.isBucket != true) || self.hasContents(node)
     }
@@ -215,7 +218,7 @@ package final class ContentsWatch: CorePart {
 
     func forgetQuotas() { self.chunks.diskQuotas = [:] }
 
-    /// At the end of a bucket's part in a turn.
+    /// Notes whether a bucket has applied anything. It is called at the end of the bucket's turn.
     func noteApplied(in group: Group) {
         let shown = group.isSound ? group.appliedIndex : nil
         if shown != group.shownIndex { (group.shownIndex, self.chunks.hasApplied) = (shown, true) }

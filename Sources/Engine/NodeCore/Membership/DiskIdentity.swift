@@ -7,7 +7,8 @@ struct DiskIdentity {
     let beganEmpty: Bool
     /// A founder on an empty disk: the cluster is new, or the disk was wiped.
     let isNewborn: Bool
-    /// A founder on an empty disk that has served before. It only waits for a peer that remembers its former disk.
+    /// The node is a founder that has served before, but its disk is empty. It must not found a new cluster, and only
+    /// waits for a peer that remembers its former disk.
     let refusesToFound: Bool
     /// Enough peers have recorded this run, so it may vote, acknowledge and open sessions.
     private(set) var isProven = false

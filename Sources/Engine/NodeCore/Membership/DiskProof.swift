@@ -18,18 +18,19 @@ package struct RollbackStatus: Sendable, Equatable {
     package var mayContinue: Bool
 }
 
-/// Whether this node's disk is the one that made its promises.
+/// Establishes whether this node's disk is the one that made its promises, and not an older copy or an empty one.
 ///
-/// A run is *noted* by a peer when the peer has it in its file. A peer notes the run only of a disk whose history has
-/// all that the peer noted before. Before a node votes, acknowledges or opens a session in a run, enough others have
-/// noted that run and told what they remember (`considerProof`). So, of any later start from an older copy of its disk,
-/// or from an empty one, one of those that it must hear from does not note it, and tells it why:
+/// A peer has *noted* a run when that run is in the peer's file. A peer notes a run only if the disk's history includes
+/// all runs that it noted before. A node votes, acknowledges and opens sessions only after enough peers have noted its
+/// run, and have told it what they remember (`considerProof`). So if the node later starts from an older copy of its
+/// disk, or from an empty one, at least one peer that it must hear from refuses to note the run, and tells it why:
 ///
 /// 1. B votes in its run 5, which A has noted. B's disk is replaced by a copy of its run 3.
 /// 2. B starts as run 4. A tells it of run 5: B is lost, and takes a new incarnation.
 /// 3. Had A noted run 5 in memory alone, and lost its power, B would vote again in a term in which it has voted.
 package final class DiskProof: CorePart {
-    /// For so long it has been connected: two processes under one number take the connection from each other.
+    /// How long a peer must have been connected before it may join a group. Two processes with one node number keep
+    /// taking the connection from each other, and so never last this long.
     private static let settledAfter = Nanoseconds.milliseconds(500)
 
     private(set) var identity: DiskIdentity
@@ -50,7 +51,7 @@ package final class DiskProof: CorePart {
         super.init(table)
     }
 
-    /// What is remembered of others' runs, for a hello to be judged by.
+    /// Whether the member's disk is known to be retired. A peer's hello is judged by this.
     package func isRetired(_ member: MemberID) -> Bool { self.runMemory.runs.isRetired(member) }
 
     package var refusesToFound: Bool { self.identity.refusesToFound }
@@ -65,18 +66,19 @@ package final class DiskProof: CorePart {
 
     // MARK: Noting
 
-    /// A member has connected: what it shows of its disk's starts is compared with what is known, and noted.
+    /// Compares the history of starts that a newly connected member shows with what is known, and notes its run if they
+    /// fit.
     func meet(_ at: Int, with history: RunHistory) {
         let member = self.roster.peers[at].member
         self.roster.peers[at].history = history
         self.roster.peers[at].isStale = !self.runMemory.runs.knows(member, as: history)
         if !self.roster.peers[at].isStale, self.runMemory.runs.note(member, history.last) { self.runMemory.changed() }
-        // It hears what we know in either case.
+        // The peer is told what this node remembers in either case, so that a stale one finds out.
         self.roster.peers[at].owesVersion = self.runMemory.version
         if self.runMemory.runs.isRetired(member) { self.effects.events.append(.retiredPeer(member)) }
     }
 
-    /// A peer's memory has come: of this node's own disk among others.
+    /// Takes a peer's memory of runs, which includes what it remembers of this node's own disk.
     func receiveRuns(_ runs: PeerRuns, from at: Int) {
         guard !self.identity.isLost else { return }
         let me = self.configuration.me
@@ -85,7 +87,8 @@ package final class DiskProof: CorePart {
             return self.foundRollback(seenBy: self.roster.peers[at].member.node, runs)
         }
         let others = runs.members.filter { $0.member.node == me.node && $0.member != me }
-        // Somebody was here before, under this number.
+        // Another disk has had this node's number, so the cluster is not new, and this empty disk must not act as a
+        // founder.
         if self.identity.isNewborn, !others.isEmpty {
             return self.loseDisk(seenBy: self.roster.peers[at].member.node, runs)
         }
@@ -99,9 +102,9 @@ package final class DiskProof: CorePart {
         self.roster.peers[at].heardVersion = self.runMemory.version
     }
 
-    /// Somebody else's knowledge of a member. Of one that has shown its history here, only what that does not have is
-    /// news: then its disk is an old copy; or, where the start is a later one, our connection leads to a process that is
-    /// gone.
+    /// Merges what another node remembers of a member. If the member has shown its history here, only starts that this
+    /// history lacks are news. Such a start means that the member's disk is an old copy or, if the start is a later
+    /// one, that this node's connection leads to a process that has been superseded.
     private func learn(_ known: MemberRuns) {
         let at = self.roster.peers.firstIndex { $0.member == known.member && !$0.history.marks.isEmpty }
         for mark in known.marks {
@@ -125,13 +128,14 @@ package final class DiskProof: CorePart {
         }
     }
 
-    /// A replica's committed entries are not the group's leader's: older copies of disks were restored.
+    /// Handles a replica whose committed entries differ from its leader's, which happens when older copies of disks
+    /// were restored:
     ///
     /// 1. Nodes 1, 2 and 3 are copied one after the other, while they serve, and all copies are restored.
     /// 2. 1 and 2 go on from what they have, and write. 3 has a later state: its disk will never fit in again.
     ///
-    /// So the history that a majority has is the group's, be the odd one its follower or its leader. What is on that disk is
-    /// put aside whole, for a person who wants it. This is for peers before version 10; `HistoryJudge` judges the others.
+    /// The majority's history prevails, whether the odd replica follows or leads. The odd disk is put aside whole, in
+    /// case an operator wants its data. This applies to peers before version 10. `HistoryJudge` judges the others.
     func judgeContradiction(in group: Group, with member: MemberID) {
         let term = group.replica.term
         guard group.isLeader else {
@@ -147,13 +151,16 @@ package final class DiskProof: CorePart {
         }
     }
 
-    /// What this node promised is forgotten: it must not go on under its name. Of one that was at work already, and is told of
-    /// a later run, another process has taken the place. Its disk is retired where the node was removed while it was cut off; but
-    /// also where a space went on without it, and then it stays.
+    /// Ends this run because its disk has forgotten what it promised, and so must not go on under its name.
+    ///
+    /// Two cases end the process without giving up the disk. A proven run that hears of a later run has been superseded
+    /// by another process. A node that is leaving, and whose disk is retired, was removed while it was cut off. A disk
+    /// is also retired when a space has gone on without it, and that node stays in the cluster as a new incarnation.
     func loseDisk(seenBy node: NodeID, _ runs: PeerRuns) {
         let me = self.configuration.me
         if self.identity.isProven, runs.latestRun(of: me.node) > self.configuration.run { return self.end(.superseded) }
-        // Also after a start: the first peer that it reaches may know of the retired disk, and not yet that the node is gone.
+        // This applies after a start too: the first peer that is reached may know that the disk is retired, but not yet
+        // that the node is gone.
         if runs.isRetired(me), self.roster.register.isLeaving(me.node) { return self.end(.removed) }
         self.identity.lose()
         for group in self.table.wakeAll() { group.replica.abstain(true) }
@@ -168,13 +175,13 @@ package final class DiskProof: CorePart {
 
     // MARK: The file
 
-    /// The file holds what `effects.peerRuns` asked for under this number.
+    /// The write that `effects.peerRuns` requested under this version is durable.
     package func peerRunsDurable(_ version: UInt64) {
         self.runMemory.written(version)
         self.effects.wantsTurn = true
     }
 
-    /// It could not be written: peers whose runs are not noted are not counted, nor told anything.
+    /// The file could not be written. Until it is, peers whose runs it lacks are neither counted nor answered.
     package func peerRunsFailed(_ version: UInt64) { self.runMemory.failed(version, now: self.now) }
 
     /// Returns the version that will replace the file.
@@ -183,7 +190,8 @@ package final class DiskProof: CorePart {
         return self.runMemory.version
     }
 
-    /// Once a turn: what is new goes to the file; what is there, to the peers.
+    /// Once a turn, writes new knowledge to the file, and tells peers what is durable there. A peer must not hear that
+    /// its run is noted any earlier, because a power cut could make this node forget it.
     func settleRuns() {
         // Founders wait for all others to note their runs, so one that refuses keeps the rest from founding too.
         guard !self.identity.isLost, !self.identity.refusesToFound else { return }
@@ -193,22 +201,24 @@ package final class DiskProof: CorePart {
             guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.roster.peers[at].owesVersion = nil
             var runs = self.runMemory.durable
-            // A disk that went back has forgotten other nodes' runs too.
+            // A disk that went back has forgotten other nodes' runs too, so its memory must not count towards their
+            // proof.
             if self.rollback != nil { runs.isComplete = false }
             self.effects.messages.append((self.roster.peers[at].member.node, .runs(runs)))
         }
         if let write = self.runMemory.takeWrite(now: self.now) { self.effects.peerRuns = write }
     }
 
-    /// Counts who has noted this run. Of n voters of the system group, and of those before them while these change:
+    /// Declares this run proven once enough peers have noted it. Majorities are those of the system group's voters,
+    /// both old and new while they change.
     ///
-    /// - A node that is born with its cluster, on an empty disk, waits for *all* others. Nothing tells it from one whose
-    ///   disk was wiped but what others remember, and any one of them may be the only one who does: B is wiped and
-    ///   meets C, which was never there before; A, which knows of B, is away.
-    /// - A node whose memory of others is not complete (a new disk; a file that cannot be read) first hears from a
-    ///   majority whose memory is, itself not counted: what it noted of some other's run before, one of them noted too.
-    ///   Or from all others, whatever they remember: more than all of it there is not.
-    /// - Else a majority, itself included, of those whose memory is complete.
+    /// - A founder on an empty disk waits for *all* others. Only their memory tells it from a founder whose disk was
+    ///   wiped, and a single peer may be the only one that remembers: B is wiped and meets C, which has never run
+    ///   before, while A, which knows of B, is away.
+    /// - A node whose memory of others is incomplete, because its disk is new or its file unreadable, needs a majority
+    ///   with complete memories that does not include itself. Every run that it had once noted was also noted by one of
+    ///   those. Hearing from all others suffices too, since there is then nothing more to learn.
+    /// - Any other node needs a majority with complete memories, and counts itself.
     private func considerProof() {
         guard !self.identity.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
         let me = self.configuration.me.node
@@ -222,7 +232,7 @@ package final class DiskProof: CorePart {
             else { return }
             self.runMemory.runs.isComplete = true
             self.runMemory.changed()
-            // Those who count only whole memories hear it.
+            // The peers are told again, because they count only complete memories towards their own proof.
             for at in self.roster.peers.indices { self.roster.peers[at].owesVersion = self.runMemory.version }
         } else {
             guard Quorum.decides(voters, { $0.node == me || full.contains($0.node) }) else { return }
@@ -235,17 +245,18 @@ package final class DiskProof: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// Of a cluster that was born with one node, this is the first, and its disk is empty. Others may have joined since:
+    /// Whether this node is a cluster's sole founder, has an empty disk, and must still wait to hear of nodes that
+    /// joined later:
     ///
     /// 1. The cluster has grown to three nodes. Node 1's disk is replaced by an empty one, formatted from the first seed.
     /// 2. By that seed node 1 is alone, and would take writes as another cluster of the same name.
     ///
-    /// They send their beats to it, so a second is enough to hear of them (`discover`).
+    /// The later nodes send it their heartbeats, so a second is enough to hear of them (`discover`).
     private var waitsForStrangers: Bool {
         self.identity.isNewborn && self.roster.peers.isEmpty && self.now - self.turn.startedAt < .seconds(1)
     }
 
-    /// Says once, after a while, for whom it waits.
+    /// Reports once, after five seconds, which peers the proof is still waiting for.
     func considerPatience() {
         guard !self.identity.isProven, self.rollback == nil, self.now - self.turn.startedAt > .seconds(5),
             self.identity.takeWarning()
@@ -254,7 +265,8 @@ package final class DiskProof: CorePart {
         self.effects.events.append(.unproven(missing: missing, isNewborn: self.identity.isNewborn))
     }
 
-    /// Only a new run can write again, because the commands that the session waits for will never come.
+    /// Ends this run because the group has forgotten commands that this run has already answered. The session waits for
+    /// those commands, which will never come, so only a new run can write again. It happens like this:
     ///
     /// 1. The disks of A and B are restored from copies, and A's commands are applied.
     /// 2. C starts with a later term, leads, and replaces their states with its snapshot.
@@ -272,14 +284,13 @@ package final class DiskProof: CorePart {
             runs.add(self.configuration.me, RunMark(run: run, token: 0))
             self.loseDisk(seenBy: self.configuration.me.node, runs)
         } else {
-            // The former disk's.
+            // The session is that of this node's former disk, so only a higher run number is needed.
             self.identity.lose()
             self.effects.events.append(.runBehind(run))
         }
     }
 
-    /// This process counts for nothing any more, as a later one has taken over, or the node was removed. It ends, and moves no
-    /// file:
+    /// Ends a process that a later one has superseded, or whose node was removed. It must not move any file:
     ///
     /// 1. A machine is frozen. Its volume is attached to another one, where the node goes on.
     /// 2. The first machine wakes, hears of the later run, and takes its disk for an old copy.
@@ -291,8 +302,8 @@ package final class DiskProof: CorePart {
         self.effects.events.append(reason)
     }
 
-    /// A node that proves the cluster's key is not in the register that is known here. It joined while this one was away, and
-    /// tells what there is. Not so one that was removed: its disk is retired.
+    /// Adds a peer that has proved the cluster's key, but is not in the register known here. It has joined while this
+    /// node was away, and will send the newer register. A removed node is not added, since its disk is retired.
     package func discover(_ member: MemberID) {
         guard member.node != self.configuration.me.node, !self.roster.isKnown(member.node),
             !self.runMemory.runs.isRetired(member)
@@ -332,7 +343,8 @@ package final class DiskProof: CorePart {
 /// Without the wait, restoring all disks from copies of different moments would leave only the newest one, which is no majority.
 extension DiskProof {
     private static let reportInterval = Nanoseconds.milliseconds(100)
-    /// Logs may hold sessions of runs that every surviving memory has forgotten.
+    /// How many run numbers are skipped after a restoration. Logs may hold sessions of runs that every surviving memory
+    /// has forgotten, and the new run must be later than those.
     private static let runMargin: Run = 1024
 
     /// A peer remembers a start that this disk does not have.
@@ -344,7 +356,8 @@ extension DiskProof {
         guard !self.identity.beganEmpty, !runs.isRetired(me), !mayBeReplaced else {
             return self.loseDisk(seenBy: node, runs)
         }
-        // Remembered, so that a restart among nodes that do not know of it changes nothing.
+        // The forgotten starts are saved, so that a restart among nodes that do not know of them still finds the
+        // rollback.
         for mark in runs[me]?.marks ?? [] where !self.configuration.history.covers(mark) {
             if self.runMemory.runs.add(me, mark) { self.runMemory.changed() }
         }
@@ -353,14 +366,14 @@ extension DiskProof {
         self.identity.doubt()
         for group in self.table.wakeAll() { group.replica.abstain(true) }
         for at in self.roster.peers.indices { self.roster.peers[at].owesVersion = self.runMemory.version }
-        // Other old copies have elected it. A new run leads nothing.
+        // If this node leads, other old copies have elected it. It starts again, because a new run leads nothing.
         if self.table.groups.contains(where: \.isLeader) {
             self.identity.lose()
             self.effects.events.append(.runBehind(self.configuration.run))
         }
     }
 
-    /// At the start: goes on with what an earlier run found out or decided.
+    /// At startup, resumes a rollback or restoration that an earlier run has found or decided.
     func resumeRollback() {
         let me = self.configuration.me
         if !self.runMemory.runs.knows(me, as: self.configuration.history) { self.rollback = Rollback(seenBy: me.node) }
@@ -374,7 +387,8 @@ extension DiskProof {
         let open = self.table.groups.map { group in
             DiskLog(group: group.id, holder: me, position: group.durableEnd, era: group.replica.term.era)
         }
-        // The catalog shows most groups only when it has a leader.
+        // Groups that are not open yet are reported from the journal, because the catalog shows most groups only when
+        // it has a leader.
         let waiting = self.table.recovered.values.filter { !$0.isDropped }.sorted { $0.group < $1.group }.map { group in
             DiskLog(
                 group: group.group, holder: me, position: LogPosition(term: group.end.term, index: group.end.index),
@@ -399,7 +413,7 @@ extension DiskProof {
     func receive(_ report: LogReport, fromPeer at: Int) {
         self.roster.peers[at].logReport = report
         guard self.rollback != nil else {
-            // Only after what this node remembers of others' runs, which may show that another disk went back too.
+            // The report must follow this node's memory of runs, which may show that another disk went back too.
             if report.isRolledBack, self.roster.peers[at].owesVersion == nil { self.sendLogReport(to: at) }
             return
         }
@@ -411,14 +425,14 @@ extension DiskProof {
 
     // MARK: Deciding
 
-    /// The report of the node that is to be this voter, whichever disk it has now.
+    /// The peer on the voter's node, whichever disk it has now, if it is present and has reported.
     private func reportingPeer(for voter: MemberID) -> Peer? {
         self.roster.peers.first {
             $0.member.node == voter.node && $0.isConnected && !$0.isSuspected && $0.logReport != nil
         }
     }
 
-    /// Nil where the voter's disk is gone, has gone back, or has not reported.
+    /// The state that the voter reports, or nil if its disk is gone, has gone back, or has not reported.
     private func intactState(of voter: MemberID) -> LogReport.State? {
         guard let peer = self.reportingPeer(for: voter), peer.member == voter, let report = peer.logReport,
             self.runMemory.runs.knows(voter, as: peer.history), !report.isRolledBack, report.restoration == nil
@@ -434,7 +448,7 @@ extension DiskProof {
         }
     }
 
-    /// Whether the voter is here with its own disk, of whatever moment.
+    /// Whether the voter is present with its own disk, even if that is an older copy.
     private func hasOwnDisk(_ voter: MemberID) -> Bool {
         voter == self.configuration.me
             || self.reportingPeer(for: voter).map { $0.member == voter && ($0.logReport!.isRolledBack || !$0.isStale) }
@@ -455,7 +469,8 @@ extension DiskProof {
             return self.loseDisk(seenBy: rollback.seenBy, self.runMemory.runs)
         }
         let absent = self.absentVoters
-        // Nodes that are only starting will be a sound majority in a moment.
+        // Nothing is restored while a majority's disks are intact: those nodes are only starting, and will be sound in
+        // a moment.
         guard absent.isEmpty || rollback.isLossAccepted, voters.voters.contains(me),
             !Quorum.decides(voters, { self.intactState(of: $0) != nil }), Quorum.decides(voters, self.hasOwnDisk)
         else { return self.sayThatItWaits() }
@@ -496,7 +511,7 @@ extension DiskProof {
 }
 
 extension Group {
-    /// Where its log would end after a power cut.
+    /// Where the group's log would end after a power cut.
     var durableEnd: LogPosition {
         let index = self.replica.persistedIndex
         return self.replica.term(at: index).map { LogPosition(term: $0, index: index) }

@@ -16,7 +16,7 @@ package final class HistoryJudge: CorePart {
     private struct Split {
         let member: MemberID
         let run: RunMark
-        /// The lowest in which either node has found a contradiction, so that both go by the same one.
+        /// The lowest group in which either node has found a contradiction, so that both nodes go by the same group.
         var group: GroupID
         /// The read by which this node asks whether it still leads.
         var question: (ticket: UInt64, term: Term, asked: Instant)?
@@ -44,7 +44,7 @@ package final class HistoryJudge: CorePart {
 
     // MARK: Meeting
 
-    /// Before anything else is sent on a new connection.
+    /// Sends this node's landmarks. Call it before anything else is sent on a new connection.
     func greet(_ at: Int, in run: RunMark) {
         let peer = self.roster.peers[at]
         self.splits.removeAll { $0.member.node == peer.member.node && ($0.member != peer.member || $0.run != run) }
@@ -58,7 +58,8 @@ package final class HistoryJudge: CorePart {
 
     private func isSplit(from member: MemberID) -> Bool { self.splits.contains { $0.member == member } }
 
-    /// To all other parts, a peer of another history is one that does not answer. A restoration still gets its report.
+    /// Whether to drop the message. To all other parts, a peer of another history is one that does not answer. Its log
+    /// reports still pass, because a restoration needs them.
     func ignores(_ message: PeerMessage, from member: MemberID) -> Bool {
         guard !self.splits.isEmpty, self.isSplit(from: member) else { return false }
         if case .history = message { return false }
@@ -130,7 +131,7 @@ package final class HistoryJudge: CorePart {
         }
     }
 
-    /// False if the ticket is not of this part.
+    /// Takes the confirmation that this node still leads. Returns false if the ticket belongs to another part.
     func takeAnswer(_ ticket: UInt64) -> Bool {
         guard let at = self.splits.firstIndex(where: { $0.question?.ticket == ticket }) else { return false }
         self.splits[at].confirmedTerm = self.splits[at].question?.term
@@ -138,9 +139,10 @@ package final class HistoryJudge: CorePart {
         return true
     }
 
-    // MARK: The other one
+    // MARK: The history that is given up
 
-    /// If the members have changed since the fork, each history can have a majority of its own. Then both stay.
+    /// Gives up this disk at the other history's request, unless this node's history is served too. That is possible if
+    /// the members have changed since the fork, so that each history has a majority of its own. Both then stay.
     private func setAside(toldBy member: MemberID, about id: GroupID) {
         guard self.isSplit(from: member), !(self.isServed(.system) && self.isServed(id)) else { return }
         self.proof.loseDisk(seenBy: member.node, self.proof.runMemory.runs)

@@ -8,7 +8,7 @@ final class LandmarkKeeper: CorePart {
 
     private var nextSave: Instant
     private var hasUnsaved = false
-    /// The newest that each peer has sent on its connection.
+    /// The newest landmarks that each peer has sent on its present connection.
     private var told: [NodeID: LandmarkTable] = [:]
 
     override init(_ table: GroupTable) {
@@ -23,7 +23,8 @@ final class LandmarkKeeper: CorePart {
 
     // MARK: Noting
 
-    /// After each of a group's turns. Only the opening of a term cannot wait.
+    /// Notes landmarks after a group's turn, but only until the term's opening is recorded. Later ones can wait for
+    /// `tick`.
     func follow(_ group: Group) {
         if !group.landmarks.hasOpening(of: group.replica.lastTerm) { self.noteAgreed(in: group) }
     }
@@ -59,7 +60,7 @@ final class LandmarkKeeper: CorePart {
         }
     }
 
-    /// Also of the groups that the catalog has not shown yet.
+    /// The landmarks of all groups, including those that the catalog has not shown yet.
     private func gather() -> [GroupID: Landmarks] {
         var all = self.table.recovered.mapValues(\.landmarks)
         for group in self.table.groups {
@@ -69,7 +70,8 @@ final class LandmarkKeeper: CorePart {
         return all.filter { $0.value.last != nil }
     }
 
-    /// Nothing waits for the file: an old one is as true as a new one, and only tells less.
+    /// Saves the landmarks from time to time. Nothing waits for the file, because an old one is still true, and only
+    /// tells less.
     func tick() {
         guard self.now >= self.nextSave else { return }
         self.nextSave = self.now + .seconds(1)
@@ -90,7 +92,7 @@ final class LandmarkKeeper: CorePart {
 
     var greeting: HistoryMessage { HistoryMessage(.greeting(LandmarkTable(self.gather().mapValues(\.newest)))) }
 
-    /// Of a peer whose history they do not contradict.
+    /// Keeps the landmarks of a peer that does not contradict this node's history.
     func remember(_ table: LandmarkTable, of node: NodeID) {
         self.told[node, default: LandmarkTable()].groups.merge(table.groups) { $1 }
     }
@@ -114,8 +116,8 @@ final class LandmarkKeeper: CorePart {
 
     /// Whether an append would replace entries that were agreed before this run, which the replica does not know.
     ///
-    /// Its sender was deposed, or is of another history. The first can commit nothing, and the second shows itself by its
-    /// landmarks when it does. So the append is dropped.
+    /// Such a sender was deposed, or is of another history. A deposed leader can commit nothing, and another history
+    /// reveals itself by its landmarks when it commits. So the append can be dropped in both cases.
     func forbids(_ message: Message, in group: Group) -> Bool {
         guard let end = group.landmarks.last, end.index > group.replica.agreedIndex,
             message.term >= group.replica.term, message.term.era == end.term.era,
@@ -128,7 +130,7 @@ final class LandmarkKeeper: CorePart {
 }
 
 extension Group {
-    /// Nil if the log does not tell.
+    /// The landmark of the entry at `index`, or nil if the log does not know that entry.
     fileprivate func landmark(at index: LogIndex) -> Landmark? {
         guard let term = self.replica.term(at: index), let hash = self.replica.log.hash(at: index) else { return nil }
         return Landmark(index: index, term: term, hash: hash)

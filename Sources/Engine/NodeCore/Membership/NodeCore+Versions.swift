@@ -2,14 +2,15 @@ import Catalog
 import Formats
 import Replication
 
-/// Programs are exchanged one node after the other, and all of them make one state of one log meanwhile.
+/// A rolling upgrade replaces one node's program after the other, and all nodes must derive the same state from a log
+/// meanwhile. Without versions:
 ///
-/// 1. Node 1 has the new program, leads, and takes a command that is new with it.
-/// 2. Node 2 has the old one. It answers that it knows no such command, and its state is another from there on.
+/// 1. Node 1 has the new program, leads, and accepts a command that only that program knows.
+/// 2. Node 2 has the old program. It rejects the command, and its state differs from then on.
 ///
-/// So each entry has the version of its commands, and the leader takes the one that the catalog has. Who leads the system group
-/// raises that once all nodes are there with programs that know more. From then on a program that knows less is refused by the
-/// others, and ends by itself where it comes to such an entry: there is no way back.
+/// So each entry carries the version of its commands, which the leader takes from the catalog. The system group's
+/// leader raises that version once all nodes are present with newer programs. There is no way back: the others then
+/// refuse an older program, and it ends by itself when it reaches such an entry.
 extension NodeCore {
     func considerVersion() {
         guard self.table.agreedVersion != self.configuration.version, self.table.knows(self.table.agreedVersion) else {

@@ -21,7 +21,8 @@ struct RunMemory {
 
     mutating func changed() { self.version += 1 }
 
-    /// What is to be written now, and under which number. One write at a time; after one that failed a second's pause.
+    /// The bytes to write now, with their version. One write is under way at a time, and a second passes after a
+    /// failure.
     mutating func takeWrite(now: Instant) -> (bytes: [UInt8], version: UInt64)? {
         guard self.version > self.durableVersion, self.writing == nil else { return nil }
         if let failedAt, now - failedAt < .seconds(1) { return nil }

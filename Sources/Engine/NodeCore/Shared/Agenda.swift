@@ -2,14 +2,15 @@ import Replication
 
 /// The groups of a node that a turn has to look at. They enter themselves, so a thousand idle ones cost a turn nothing.
 final class Agenda {
-    /// Those whose `isDue` was set since the last turn began.
+    /// The groups whose `isDue` was set since the last turn began.
     private var due: [Group] = []
-    /// Those that have a `deadline`, each at its `timedAt`.
+    /// The groups that have a `deadline`, each at the position `timedAt`.
     private var timed: [(deadline: Instant, group: Group)] = []
 
     func add(_ group: Group) { self.due.append(group) }
 
-    /// Those that are still open, sorted by id: the system's comes first. Who is added meanwhile has its part in the next turn.
+    /// Calls `body` with each due group that is still open, by id, so the system group comes first. A group that is
+    /// added meanwhile waits for the next turn.
     func takeDue(_ body: (Group) -> Void) {
         let count = self.due.count
         guard count > 0 else { return }
@@ -18,7 +19,7 @@ final class Agenda {
         if self.due.count == count { self.due.empty() } else { self.due.removeFirst(count) }
     }
 
-    /// Its `deadline` has changed. O(1).
+    /// Notes that the group's `deadline` has changed. O(1).
     func retime(_ group: Group) {
         switch (group.timedAt, group.deadline) {
         case (let at?, let deadline?): self.timed[at].deadline = deadline
@@ -33,6 +34,6 @@ final class Agenda {
         }
     }
 
-    /// O(groups that have one).
+    /// The earliest deadline of any group. O(groups that have one).
     var deadline: Instant? { self.timed.indices.lazy.map { self.timed[$0].deadline }.min() }
 }

@@ -11,7 +11,8 @@ struct CatalogSeen: Equatable {
 
 /// This node's replicas and guests, and what its copy of the catalog says about them.
 package final class GroupTable {
-    /// Longer than a fail-over takes, or the first connection after a start.
+    /// How long a space must lack a leader to count as stranded. It is longer than a failover takes, or the first
+    /// connection after a start.
     private static let strandedAfter = Nanoseconds.seconds(1)
 
     let configuration: NodeConfiguration
@@ -22,27 +23,30 @@ package final class GroupTable {
     private(set) var groups: [Group] = [] {
         didSet { self.groupIDs = self.groups.map(\.id) }
     }
-    /// Theirs, side by side: the search for one, at every message, touches none of the others.
+    /// The ids of `groups`, stored apart so that the search at every message touches no other group's memory.
     private var groupIDs: [GroupID] = []
     /// Spaces whose requests no copy here answers. Sorted by id.
     var guests: [Guest] = []
     let agenda = Agenda()
-    /// Those that had a part in this turn. A hundred others cost nothing.
+    /// The groups that were advanced in this turn. The end of the turn looks only at these, so idle groups cost
+    /// nothing.
     var advanced: [Group] = []
-    /// Of the journal, as it was at the start: groups that the catalog has not shown yet, and those that are dropped.
+    /// What the journal held at startup for groups that the catalog has not shown yet, and for those that are dropped.
     var recovered: [GroupID: RecoveredGroup] = [:]
-    /// What `groups` and `guests` follow.
+    /// The state of the catalog that `groups` and `guests` reflect.
     var followed = CatalogSeen()
     package internal(set) var hasPlacedSpaces = false
-    /// Kept here, because a shard's state may be made anew while the catalog's is.
+    /// Each shard's slots. They are kept here because a shard's state may be rebuilt while the catalog's is being
+    /// rebuilt too.
     var slots: [GroupID: Range<Int>] = [:]
     var archiveDemand = ArchiveDemand()
     /// The catalog's last time before this run, or else this run's first reading of a majority's clocks.
     var earliestReading: ClockReading?
     var catalogQuestion = CatalogQuestion.none
-    /// Of the copies of the catalog that this run has given up. One that is made anew begins at the first version.
+    /// The highest version of the catalog states that this run has discarded. A rebuilt catalog begins at the first
+    /// version again, and the agreed version must not go back with it.
     private var earlierVersion: UInt16 = 0
-    /// The highest of the entries that this run has applied, or found in a log that it leads.
+    /// The highest version of the entries that this run has applied, or has found in a log that it leads.
     private var seenVersion: UInt16 = 0
 
     init(_ roster: NodeRoster, recovered: [GroupID: RecoveredGroup]) {
@@ -53,10 +57,11 @@ package final class GroupTable {
     var now: Instant { self.turn.now }
     private var wall: WallTime { self.turn.wall }
 
-    /// Where disks are full no session opens: a read tells as much.
+    /// The progress of a read that shows the catalog to be current. An open session shows that too, but none opens
+    /// while disks are full.
     enum CatalogQuestion { case none, asked, answered }
 
-    /// To be looked at. Who gives it something to do takes it by `wake(.system)`.
+    /// The system group, for reading only. To give it work, use `wake(.system)`, which also schedules it.
     var system: Group { self.groups[0] }
 
     /// This node's copy of the catalog, as far as it is applied.
@@ -71,13 +76,13 @@ package final class GroupTable {
         return group
     }
 
-    /// All of them, where something concerns each.
+    /// Schedules all groups for this turn, and returns them.
     func wakeAll() -> [Group] {
         for group in self.groups { group.isDue = true }
         return self.groups
     }
 
-    /// The guest that something has come for: it has a part in this turn.
+    /// Finds a guest, and schedules it for this turn.
     func guest(_ id: GroupID) -> Guest? {
         let guest = self.guests[id]
         guest?.isDue = true
@@ -87,23 +92,24 @@ package final class GroupTable {
     /// Where this node's clients' requests for a group go.
     func entrance(_ id: GroupID) -> Entrance? { self.guest(id) ?? self.wake(id) }
 
-    /// By the copy that answers here, else by the catalog.
+    /// The group's members, from the replica that answers here, or else from the catalog.
     func members(of id: GroupID) -> Membership {
         self.guests[id]?.placement.members ?? self.groups[id]?.replica.membership ?? Membership(voters: [])
     }
 
     package func hasAgreed(on feature: Feature) -> Bool { self.agreedVersion >= feature.version }
 
-    /// What a program has to know to take part.
+    /// The version that a program must know to take part in the cluster.
     package var agreedVersion: UInt16 { max(self.catalog.version, self.earlierVersion) }
 
-    /// For new entries. After a start, a space can be ahead of this node's copy of the catalog.
+    /// The version for new entries. After a start, a space's log can have a later version than this node's catalog.
     var entryVersion: UInt16 { max(self.agreedVersion, self.seenVersion) }
 
     func willReplaceCatalog() { self.earlierVersion = self.agreedVersion }
     func willApply(version: UInt16) { self.seenVersion = max(self.seenVersion, version) }
 
-    /// A node can lead just after its start, when it has applied neither the space's log nor the catalog's.
+    /// Raises `entryVersion` to that of the group's unapplied entries. A node can lead just after its start, when it
+    /// has applied neither the space's log nor the catalog's, and must not go back to an older version then.
     func learnVersion(fromLogOf group: Group) {
         guard self.entryVersion < self.configuration.version,
             let version = CommandsPayload.lastVersion(in: group.replica.log, after: group.appliedIndex),
@@ -113,7 +119,8 @@ package final class GroupTable {
         self.seenVersion = version
     }
 
-    /// All nodes are there with a program that knows more than is agreed on: it will be in a moment.
+    /// Whether all nodes are present with programs that know a later version than the agreed one, which will then rise
+    /// shortly.
     package var isVersionAboutToRise: Bool { self.commonVersion > self.agreedVersion }
 
     /// The feature is agreed on, or will be in a moment.
@@ -121,7 +128,8 @@ package final class GroupTable {
         self.hasAgreed(on: feature) || self.commonVersion >= feature.version
     }
 
-    /// That all programs know; 0 while one is away, as it may come back with the program that it had.
+    /// The highest version that all nodes' programs know. It is 0 while a node is away, because that node may return
+    /// with its old program.
     var commonVersion: UInt16 {
         var version = self.configuration.version
         for node in self.knownNodes where node != self.configuration.me.node {
@@ -133,23 +141,24 @@ package final class GroupTable {
         return version
     }
 
-    /// Whoever has to follow the logs.
+    /// All nodes that have to follow the logs: the system group's members, and those in the register.
     private var knownNodes: Set<NodeID> {
         let system = self.wake(.system)!
         return Set((system.replica.membership.all + self.catalog.register.nodes.map(\.member)).map(\.node))
     }
 
-    /// False, and the node ends, where the version is a later program's.
+    /// Whether this program knows the version. If it does not, the node is told to end.
     func knows(_ version: UInt16) -> Bool {
         if version <= self.configuration.version { return true }
         self.effects.events.append(.programTooOld(agreed: version))
         return false
     }
 
-    /// Whether this node's copy of the catalog has all that this disk has ever acted on. No copy is opened or deleted by an older one:
+    /// Whether this node's catalog includes everything that this disk has ever acted on. An older catalog must not open
+    /// or delete a copy:
     ///
     /// 1. Entry 120 of the system group lets go of node 4. Entry 150 makes it a holder again, and it votes.
-    /// 2. It starts again, from its catalog's snapshot at 100, and comes to entry 120 once more.
+    /// 2. It starts again from its catalog's snapshot at 100, reaches entry 120 once more, and would delete its copy.
     var isCatalogCurrent: Bool {
         let system = self.system
         return (system.origin.state == .open || self.catalogQuestion == .answered) && system.hasState
@@ -163,10 +172,10 @@ package final class GroupTable {
 
     package func isBucket(_ group: GroupID) -> Bool { self.groups[group]?.isBucket == true }
 
-    /// Its shards, or the space alone.
+    /// The space's shards, or just the space if it has none.
     package func parts(of space: Space) -> [Space] { self.catalog.spaces.parts(of: space) }
 
-    /// The catalog says that a group is gone. That it lacks one says nothing.
+    /// Whether the catalog says that a group is dropped. A catalog that merely lacks the group may be out of date.
     package func hasDropped(_ group: GroupID) -> Bool { self.catalog.spaces.hasDropped(group) }
 
     /// Who votes in the system group: all nodes of the cluster.
@@ -193,10 +202,10 @@ package final class GroupTable {
             run: OriginStream.firstRun(of: self.configuration.run, mayBreak: id != .system))
     }
 
-    /// Of an entrance that no client uses: no run has the number 0, so no entry concerns it.
+    /// A stream for an entrance that no client uses. No run has the number 0, so no entry concerns it.
     var noStream: OriginStream { OriginStream(node: self.configuration.me.node, run: 0) }
 
-    /// By this node's own stream, so it takes effect once and in order.
+    /// Sends a command to the catalog through this node's own stream, so that it takes effect once and in order.
     func tellCatalog(_ command: CatalogCommand) {
         command.encoded().withUnsafeBytes { self.system.origin.append($0, for: 0, now: self.now) }
         self.system.isDue = true
@@ -212,14 +221,15 @@ package final class GroupTable {
         return self.isCatalogCurrent && voters.contains { !self.roster.isUp($0.node) || self.roster.isAway($0) }
     }
 
-    /// Whether a group that votes has its leader or a majority within reach. The others depend on the system group.
+    /// Whether a group that elects its leader has that leader or a majority within reach. It is false for a group with
+    /// an appointed primary, for which the caller must ask about the system group.
     func canDecide(_ entrance: Entrance) -> Bool {
         guard self.catalog.records.ofAppointed(entrance.id) == nil else { return false }
         return self.roster.peers.contains { $0.member.node == entrance.servedBy?.leader && !$0.isUnreachable }
             || Quorum.decides(self.members(of: entrance.id), self.roster.reaches)
     }
 
-    /// Whether its copy is not to count.
+    /// Whether the register or the placement says that the member's copy is not to count.
     func isKeptOut(_ member: MemberID, of id: GroupID) -> Bool {
         let wishes: any Roster = self.groups[id]?.placement ?? self.guests[id]?.placement ?? self.roster.register
         return wishes.version > 0 && !wishes.wants(member.node)
@@ -227,7 +237,8 @@ package final class GroupTable {
 
     func wishes(for group: Group) -> any Roster { group.placement ?? self.roster.register }
 
-    /// Who has to have noted a run: the voters of the system group, by the newest membership that anyone has named.
+    /// The members that have to note a run: the system group's, by the newest membership that any peer has named. This
+    /// node's own log would not do:
     ///
     /// 1. Node 3 is away while 4 and 5 take the places of 1 and 2.
     /// 2. It comes back. By its own log 1 or 2 has to have noted its run, and both are gone.
@@ -269,20 +280,20 @@ package final class GroupTable {
         }
     }
 
-    /// The copy of a placed space is looked at again in the next turn.
+    /// Makes the next turn compare the local copies with the catalog again.
     func reviewCopies() {
         self.followed = CatalogSeen()
         self.effects.wantsTurn = true
     }
 
-    /// Of a space whose copies the catalog counts: how many there are to be, and below how many writes stop.
+    /// For a space whose copies the catalog counts: how many copies it should have, and how many its writes need.
     package func copies(of group: GroupID) -> (wanted: Int, needed: Int)? {
         self.catalog.records.ofAppointed(group).map { record in
             (record.copies.count { !self.isKeptOut($0, of: group) }, record.minCopies)
         }
     }
 
-    /// Asks for a hand-over of the group's leadership, here or at the leader; nil where nobody is known to lead.
+    /// Asks for a handover of the group's leadership. Returns the present leader, or nil if none is known.
     package func transfer(_ id: GroupID, to node: NodeID?) -> NodeID? {
         guard let group = self.entrance(id), let served = group.servedBy else { return nil }
         if let group = group.copy, group.isLeader {
@@ -294,7 +305,8 @@ package final class GroupTable {
         return served.leader
     }
 
-    /// Whoever was away may know none of those who are here now, and count by voters who are gone.
+    /// Sends a peer the register and the system group's members. A node that was away may know none of the present
+    /// nodes, and count majorities among voters that are gone.
     func tellNodes(to node: NodeID) {
         guard self.roster.register.version > 0 else { return }
         let system = self.wake(.system)!
@@ -313,11 +325,13 @@ package final class GroupTable {
         self.groups.remove(at: self.groups.place(of: group.id))
         group.deadline = nil
         group.agenda = nil
-        // What it wrote in this turn must not follow the record that it is gone: the journal would have it again.
+        // The group's writes of this turn are dropped. After the record that it is gone, they would bring it back into
+        // the journal.
         self.advanced.removeAll { $0 === group }
     }
 
-    /// The time that the group's next entry has. Only groups that are asked about cost anything: there may be a thousand.
+    /// The time for the group's next entry. A group's clock advances only when it is asked, because there may be a
+    /// thousand groups.
     func time(of group: Group) -> WallTime {
         var isNew = false
         if let correction = group.clocked?.clock.correction {
@@ -333,15 +347,16 @@ package final class GroupTable {
         return group.clock.entryTime
     }
 
-    /// A node can come to lead before its peers' first heartbeats. A lock that it granted then would expire with their arrival.
+    /// Whether a new leader must wait, for up to a second after its start, to hear its peers' clocks. The state's time
+    /// jumps forward when it does, so a lock granted earlier would expire at once.
     func awaitsClocks(of group: Group) -> Bool {
         guard !group.clock.isSet, self.now - self.turn.startedAt < .seconds(1) else { return false }
         _ = self.time(of: group)
         return !group.clock.isSet
     }
 
-    /// What a majority's clocks have reached; 0 where too few are known. Of two that differ the earlier counts, where the third is
-    /// away: else each would set the time to its own.
+    /// The time that a majority's clocks have reached, or 0 if too few are known. If one of three nodes is away, the
+    /// earlier of the other two counts. Otherwise each would set the time to its own clock.
     func wallReached(by membership: Membership) -> UInt64 {
         Quorum.committed(membership) { self.wall(of: $0.node) }
     }
@@ -352,7 +367,8 @@ package final class GroupTable {
         return self.roster.place(ofPeer: node).map { self.roster.peers[$0].clock.reading(at: self.now) } ?? 0
     }
 
-    /// Whether an entry is needed to free keys. Those of further spaces fall together, once a second of the wall clock: one sync for all.
+    /// Whether an entry is needed to free expired keys. Spaces other than `default` wait for the next full second, so
+    /// that their entries share one sync.
     func isTimeDue(for group: Group) -> Bool {
         guard group.isLeader, group.halt == nil, let next = group.machine.nextChange else { return false }
         let time = self.time(of: group)

@@ -14,7 +14,7 @@ final class JournalBatcher {
     private var lastTicket: UInt64 = 0
     /// Oldest first.
     private var inFlight: [Batch] = []
-    /// For the batch of this turn.
+    /// The messages and marks that wait for this turn's batch.
     private var messages: [(to: NodeID, message: PeerMessage)] = []
     private var marks: [(group: GroupID, index: LogIndex)] = []
     /// What the journal held at startup, plus what it has written since.
@@ -29,7 +29,7 @@ final class JournalBatcher {
 
     func sendWhenDurable(_ message: PeerMessage, to node: NodeID) { self.messages.append((node, message)) }
 
-    /// This turn's records name a snapshot.
+    /// Notes that this turn's records name a snapshot at `index`, or with `.max` that they drop the group.
     func addMark(of group: GroupID, at index: LogIndex) { self.marks.append((group, index)) }
 
     func hasPendingMark(of group: GroupID) -> Bool {
@@ -52,7 +52,7 @@ final class JournalBatcher {
         self.inFlight.append(batch)
     }
 
-    /// A batch without records waits for the newest one in flight.
+    /// Attaches a batch without records to the newest batch in flight. Its messages may still depend on earlier writes.
     func attachToNewest(_ batch: Batch) {
         let last = self.inFlight.count - 1
         self.inFlight[last].messages.append(contentsOf: batch.messages)
@@ -69,7 +69,8 @@ final class JournalBatcher {
         return self.inFlight.removeFirst()
     }
 
-    /// Only hard states are durable: removes the votes, and returns them with the write tickets, which stay.
+    /// For when only the hard states up to `ticket` are durable. Removes the vote replies, which need no more than
+    /// that, and returns them with a copy of the write tickets.
     func takeVotes(through ticket: UInt64) -> Batch {
         var votes = Batch(ticket: ticket)
         for at in self.inFlight.indices where self.inFlight[at].ticket <= ticket {

@@ -10,7 +10,7 @@ package final class NodeEffects {
     package var records: [JournalRecord] = []
     /// Ticket of `records`; 0 where there are none.
     package var journalTicket: UInt64 = 0
-    /// `records`, of which there may be none then, begin a segment.
+    /// Whether `records` must begin a new segment. They may be empty then.
     package var beginsSegment = false
     /// All replies of the turn, one after the other.
     package var replyBytes: [UInt8] = []
@@ -24,23 +24,24 @@ package final class NodeEffects {
     /// 2. The one at 150 is finished too. Were all but the newest two files removed now, 50 would be gone.
     /// 3. The power goes before the marks are durable: the journal names 50, and nobody can read it.
     ///
-    /// `keeping`: they are on their way to peers.
+    /// The snapshots in `keeping` stay, because they are being sent to peers.
     package var obsoleteSnapshots: [(group: GroupID, below: LogIndex, keeping: [LogIndex])] = []
     /// To take the place of the file `peer.runs`; answered by `DiskProof.peerRunsDurable(version)`, or `peerRunsFailed`.
     package var peerRuns: (bytes: [UInt8], version: UInt64)?
-    /// Small files to be written anew from what the shell has in memory: each answered by `IncidentBook.fileRewritten`.
+    /// Small files to be written anew from what the shell has in memory. Each is answered by
+    /// `RotRepairer.fileRewritten`.
     package var rewrites: [NodeFile] = []
     /// To take the place of the file of open incidents; answered by `IncidentReporter.openIncidentsDurable(number)`, or
     /// `openIncidentsFailed`. Nothing waits for it but the ledger.
     package var openIncidents: (bytes: [UInt8], number: UInt64)?
     /// To take the place of the file `landmarks`. Nothing waits for it, and it need not be durable.
     package var landmarks: [UInt8]?
-    /// `NodeCore.register` is another one: who is reached where, and kept beside the journal.
+    /// `NodeCore.register` has changed. The shell takes the peers' addresses from it, and saves it beside the journal.
     package var hasNewRegister = false
     package var events: [NodeEvent] = []
     /// There is more to do: run another turn at once.
     package var wantsTurn = false
-    /// All that this run has reached.
+    /// The coverage marks that this run has reached.
     package internal(set) var marks = CoverageMarks()
 
     package init() {}
@@ -82,16 +83,17 @@ package struct Reply: Sendable, BitwiseCopyable {
         case unknown
         /// No majority confirmed the read in time.
         case notRead
-        /// The read needs a later time than the log has, and no disk takes that down (`Refusal.disksFull`).
+        /// The read needs a later time than the log has, and no entry can be written to advance it
+        /// (`Refusal.disksFull`).
         case noTime
-        /// Of a wait: so many other nodes hold the client's earlier writes.
+        /// The answer to a wait: this many other nodes hold the client's earlier writes.
         case copies(Int)
         /// The client's queued request has left the queue, and its reply will follow.
         case admitted
         /// The client's queued request is refused. This may overtake the replies to its earlier requests.
         case refused(Refusal)
-        /// No reply: the group's state machine says something to this node (`Call.notices`). The client is who sent
-        /// the command that it comes of; 0: none of this node.
+        /// Not a reply, but a notice from the group's state machine (`Call.notices`). The client is the sender of the
+        /// command that caused it, or 0 if that is no client of this node.
         case notice(GroupID)
     }
 }
@@ -118,7 +120,7 @@ package enum NodeEvent: Sendable {
     case diskRestored(Restoration, after: Run)
     /// All groups have caught up: that file is to be removed.
     case restorationEnded
-    /// `OutageWatch.outage` is another one.
+    /// `OutageWatch.outage` has changed.
     case outageChanged
     /// The number of this run was the former disk's, or its session is lost. The node begins a run after the given one.
     case runBehind(Run)
@@ -132,18 +134,20 @@ package enum NodeEvent: Sendable {
     case appliesSpool(GroupID, bytes: Int)
     /// This node was removed while it was cut off: it ends.
     case removed
-    /// No heartbeat of a node comes as a datagram, and its answers on the data connection take their place; or they come again.
+    /// True if a node's heartbeats no longer arrive as datagrams, so that its answers on the data connection take their
+    /// place. False when they arrive again.
     case datagramsLost(NodeID, Bool)
-    /// After a while still not enough others have been heard from. `isNewborn`: all are waited for.
+    /// After a while, too few peers have noted this run. `isNewborn`: the node is a founder, which waits for all of
+    /// them.
     case unproven(missing: [NodeID], isNewborn: Bool)
-    /// A disk came back in whose place another has come: nothing that it says counts.
+    /// A disk that has been replaced has come back. Nothing that it says counts.
     case retiredPeer(MemberID)
     case learnerAdded(GroupID, MemberID)
     /// `old`: the disk whose place it takes.
     case promoted(GroupID, MemberID, old: MemberID?)
-    /// It was lost for long, and a spare takes its place.
+    /// The node has been lost for long, and a spare takes its place.
     case replaced(NodeID, by: NodeID)
-    /// Balancing has begun this.
+    /// Balancing has begun to move a copy, or a leader.
     case movingCopy(GroupID, from: NodeID, to: NodeID)
     case movingLeader(GroupID, to: NodeID)
     /// A member is to vote from now on, or to follow without a vote.
@@ -156,7 +160,7 @@ package enum NodeEvent: Sendable {
     case sequenceGap(GroupID, expected: UInt64, found: UInt64)
     case handedOver(GroupID)
     case diverged(GroupID, LogIndex, NodeID)
-    /// Our own disk.
+    /// This node's own disk has failed.
     case diskFailed(DiskHealth.Fault)
     case diskRecovered
     /// This node's disk has become much slower than its peers', or is so no longer.
@@ -165,7 +169,7 @@ package enum NodeEvent: Sendable {
     case clock(ahead: Int64?)
     /// A snapshot file of this node is bad.
     case snapshotDamaged(GroupID, LogIndex, String)
-    /// It was rebuilt: so many bytes came from peers.
+    /// A snapshot file was rebuilt, with this many bytes from peers.
     case snapshotRepaired(GroupID, LogIndex, bytes: Int)
     /// Nobody within reach has that snapshot or another to take its place: the group stays without a state.
     case snapshotLost(GroupID, LogIndex)
@@ -179,11 +183,11 @@ package enum NodeEvent: Sendable {
     case healed(GroupID)
     /// Entries of the log are missing.
     case holesFound(GroupID, HoleSpan)
-    /// So many came from peers, with so many bytes.
+    /// This many missing entries, with this many bytes, have come from peers.
     case holesFilled(GroupID, count: Int, bytes: Int)
-    /// Nobody within reach has these. The group goes no further than the first.
+    /// No peer within reach has these entries. The group goes no further than the first.
     case holesUnrecoverable(GroupID, HoleSpan)
-    /// This node leads, nobody within reach has these, and it lets others lead who can.
+    /// This node resigns as the leader, because no peer within reach has these entries.
     case recoveryGivenUp(GroupID, HoleSpan)
     /// Entries that nobody can have acknowledged are gone from this leader's log.
     case entriesDiscarded(GroupID, first: LogIndex, last: LogIndex)
@@ -197,7 +201,7 @@ package enum NodeEvent: Sendable {
     case logWhole(GroupID)
     /// The state at a checkpoint is not what a majority has, or no majority is known: it is made anew.
     case stateDiverged(GroupID, LogIndex)
-    /// It is as a majority has it, or was shown to be right.
+    /// The state is now the majority's, or was shown to be right.
     case divergenceEnded(GroupID, LogIndex)
     /// Replicas differ, no majority says which is right, and applying the log again did not tell.
     case divergenceStuck(GroupID, LogIndex)
@@ -207,7 +211,8 @@ package enum NodeEvent: Sendable {
     case commandSkipped(GroupID, LogIndex, CommandKey)
     /// These requests are refused from now on, and no others.
     case bansChanged([Ban])
-    /// The log comes near its limit, as no snapshot can be written or none is confirmed: writes are refused. Or no more.
+    /// Writes are refused because the log is near its limit: no snapshot can be written, or none is confirmed.
+    /// `logOpened` ends that.
     case logClosed(GroupID, bytes: Int)
     case logOpened(GroupID, bytes: Int)
     /// A snapshot counts without a majority's word, as the log cannot wait longer.
@@ -220,10 +225,10 @@ package enum NodeEvent: Sendable {
     case copyDeleted(GroupID)
     /// The space was started empty while this node was away. Its copy goes to files of this name in `quarantine/`.
     case copySetAside(GroupID, name: String)
-    /// This node keeps a copy of a space; the catalog has a space no more.
+    /// This node has opened a copy of a space. `groupClosed` means that the catalog has dropped the space.
     case groupOpened(GroupID)
     case groupClosed(GroupID)
-    /// This node's copy of it.
+    /// This node's copy of the catalog has changed.
     case catalogChanged
     /// `ContentsWatch.contentsView` has changed.
     case contentsDue

@@ -10,7 +10,7 @@ package final class NodeRoster {
     var presence: Presence
     /// All others in `register`, by number.
     var peers: [Peer] = []
-    /// The newest that anyone has told of.
+    /// The newest register that this node has seen, in its own catalog or from a peer.
     package internal(set) var register: NodeRegister
     /// The newest members of the system group that a peer has told of, with their entry's index.
     private(set) var toldMembers: (index: LogIndex, membership: Membership)?
@@ -30,7 +30,8 @@ package final class NodeRoster {
 
     private var now: Instant { self.turn.now }
 
-    /// By index, for the way of a write: a closure that is handed each peer copies it.
+    /// The peer's index in `peers`. The search goes by index because it is on the path of every write, and passing each
+    /// peer to a closure would copy it.
     func place(ofPeer node: NodeID) -> Int? { self.peers.indices.first { self.peers[$0].member.node == node } }
 
     package func isUp(_ node: NodeID) -> Bool {
@@ -38,7 +39,8 @@ package final class NodeRoster {
             || self.peers.contains { $0.member.node == node && $0.isConnected && !$0.isSuspected }
     }
 
-    /// It was there, and is no more, or has another disk.
+    /// Whether the member was seen and is now suspected, or its node has another disk or is unknown. Unlike `isGone`,
+    /// this is false for a peer that this run has not seen yet.
     package func isAway(_ member: MemberID) -> Bool {
         guard member != self.configuration.me else { return false }
         guard let peer = self.peers.first(where: { $0.member.node == member.node }) else { return true }
@@ -87,7 +89,8 @@ package final class NodeRoster {
     /// All others, by number.
     package var peerNodes: [NodeID] { self.peers.map(\.member.node) }
 
-    /// Everyone is told, as anyone may lead the system group next, or be the way around a broken link.
+    /// Tells all peers of a suspicion, because any of them may lead the system group next, or be the way around a
+    /// broken link.
     func tellSuspicion(of node: NodeID, run: Run, isLost: Bool) {
         for peer in self.peers where peer.isConnected && peer.member.node != node {
             self.effects.messages.append((peer.member.node, .suspicion(of: node, run: run, isLost: isLost)))

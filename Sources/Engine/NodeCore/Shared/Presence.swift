@@ -4,7 +4,8 @@ import Replication
 struct Presence {
     /// A longer time between two ticks means that the process was frozen.
     static let longestTurn = Nanoseconds.milliseconds(500)
-    /// Less than peers wait before they admit another process under this node's number.
+    /// After an absence this long, another process may have taken this one's place. It is less than peers wait before
+    /// they admit another process under this node's number.
     private static let absence = Nanoseconds.seconds(1)
     private static let afterWaking = Nanoseconds.seconds(3)
 
@@ -41,6 +42,6 @@ struct Presence {
             || self.wokeAt.map { now - $0 < Self.afterWaking } ?? false
     }
 
-    /// Peers admit another process in this one's place only after a silence.
+    /// Whether another process may have taken this one's place. Peers admit one only after a silence.
     func mayHaveBeenReplaced(now: Instant) -> Bool { self.hasLostTouch || self.wasAway(now: now) }
 }

@@ -16,13 +16,13 @@ package final class Turn {
     init(_ configuration: NodeConfiguration, now: Instant) {
         (self.configuration, self.now, self.startedAt) = (configuration, now, now)
         self.random = Random(seed: configuration.seed)
-        // So that a late answer to an earlier run's question is no answer to one of this run.
+        // Tickets start at random, so that a late answer to an earlier run's question matches no question of this run.
         self.lastReadTicket = self.random.next() >> 1
     }
 
     func isTurnOfQuiet(_ id: GroupID) -> Bool { (self.ticks &+ id.rawValue >> 32) % 16 == 0 }
 
-    /// Since the tick before this one.
+    /// Whether the group has had a turn since the previous tick.
     func hasAdvanced(_ group: Group) -> Bool { group.advancedAfter + 1 >= self.ticks }
 
     /// Names a question to a leader.
@@ -35,7 +35,7 @@ package final class Turn {
         GroupRecord.Primary(member: self.configuration.me, run: self.configuration.run)
     }
 
-    /// The time never goes back.
+    /// Sets the turn's times. The monotonic time never goes back, but the wall clock may.
     func reach(_ now: Instant, wall: WallTime) { (self.now, self.wall) = (max(self.now, now), wall) }
 
     func countTick() { self.ticks &+= 1 }

@@ -19,11 +19,11 @@ struct Confirmations {
     var waiting: [Question] = []
     /// Oldest first.
     var rounds: [Round] = []
-    /// Whom they were asked of.
+    /// The system group's leader, to which the open rounds were sent.
     var leader: MemberID?
 
-    /// - Parameter index: nil where nobody could say.
-    /// - Returns: false where the ticket is not one of these.
+    /// - Parameter index: the read index, or nil if the read failed. The round's questions are then asked again.
+    /// - Returns: false if the ticket is not that of a round.
     mutating func answered(_ ticket: UInt64, _ index: LogIndex?) -> Bool {
         guard let at = self.rounds.firstIndex(where: { $0.ticket == ticket }) else { return false }
         if let index { self.rounds[at].index = index } else { self.giveUp(at) }
@@ -40,8 +40,10 @@ package final class Confirmer: CorePart {
     /// One round trip to the system group's leader, and up to two for its round.
     private var patienceForConfirmation: Nanoseconds { .milliseconds(100) + 4 * self.roster.roundTrip }
 
-    /// All within the turn: each wait for another one would be a part of every write's latency.
-    /// - Parameter advance: gives a group whose primary is confirmed another part in the turn.
+    /// Settles finished rounds and begins a new one. This happens within the turn, because waiting for another turn
+    /// would add to every write's latency.
+    ///
+    /// - Parameter advance: advances a group again in this turn, once its primary is confirmed.
     func considerConfirmations(advance: (Group) -> Void, drain: (Group) -> Void) {
         let system = self.system
         if !self.confirmations.rounds.isEmpty { self.settleConfirmations(system, advance) }
@@ -50,7 +52,7 @@ package final class Confirmer: CorePart {
             group.effects.question = nil
             self.confirmations.waiting.append(Confirmations.Question(group: group.id, number: number))
         }
-        // Two may be open: while one makes its round, what comes up gathers for the next.
+        // Two rounds may be open. Questions that come up meanwhile gather for the next.
         guard !self.confirmations.waiting.isEmpty, self.confirmations.rounds.count < 2, system.replica.leader != nil
         else { return }
         self.confirmations.leader = system.replica.leader
@@ -63,7 +65,7 @@ package final class Confirmer: CorePart {
         system.replica.flush(now: self.now, into: &system.effects)
         drain(system)
         system.deadline = system.replica.deadline
-        // Where nobody else votes that was the answer.
+        // If no other node votes, the answer is already there.
         if self.confirmations.rounds.contains(where: { $0.index != nil }) { self.effects.wantsTurn = true }
     }
 
@@ -103,7 +105,7 @@ package final class Confirmer: CorePart {
         advance(group)
     }
 
-    /// A primary that has asked whether it still leads takes it for answered.
+    /// A planted fault for simulations: the primary's open questions count as confirmed without an answer.
     package func misconfirm(_ id: GroupID) {
         guard let group = self.table.wake(id) else { return }
         let questions = self.confirmations.waiting + self.confirmations.rounds.flatMap(\.questions)

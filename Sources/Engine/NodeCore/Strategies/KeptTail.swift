@@ -35,10 +35,10 @@ package struct KeptTail: Sendable {
         }
     }
 
-    /// No client wrote any of it.
+    /// Whether the file holds no client's command.
     var isEmpty: Bool { self.stretches.isEmpty }
 
-    /// Whether no node has more to say about its writes.
+    /// Whether every node whose commands are in the file has said where its answers ended, or can no longer say so.
     func isCounted(by ledger: TailLedger, _ hasEnded: (NodeID, Run) -> Bool) -> Bool {
         ledger.item(with: self.name, of: nil)?.isSkippedCommand == true
             || self.stretches.allSatisfy {

@@ -3,17 +3,17 @@ package import Formats
 import PageStore
 package import Replication
 
-/// What this node has to tell the catalog of writes that a change of primary cut off. Told until its own copy of the catalog has
-/// it.
+/// What this node has to tell the catalog about writes that a change of primary cut off. Each report is repeated until
+/// this node's own catalog has it.
 struct TailReports {
     var kept: [KeptTail] {
         didSet { self.keptVersion += 1 }
     }
     var keptVersion: UInt64 = 0
-    /// Answered here, and lost: before which term.
+    /// Counts of writes that this node answered and that were lost, each with the term whose leader lacked them.
     var lost: [(group: GroupID, term: Term, writes: UInt64)] = []
     var ends: [TailLedger.StreamEnd] = []
-    /// A database's commands wait for one of `ends`: it is told at once, not at the next tick.
+    /// A database's commands wait for one of `ends`, so it is reported at once, and not at the next tick.
     var isUrgent = false
     /// When the files were last compared with what the catalog says of them.
     var comparedAt = Instant(nanoseconds: 0)
@@ -21,7 +21,8 @@ struct TailReports {
     var damaged: [String] = []
     var fetch: TailFetch?
 
-    /// A stream can end under consensus too: a repair may install a snapshot from before its beginning.
+    /// Whether there is nothing to report. Even a cluster with only consensus can have reports: a stream ends if a
+    /// repair installs a snapshot from before its beginning.
     var isEmpty: Bool { self.kept.isEmpty && self.lost.isEmpty && self.ends.isEmpty }
 }
 
@@ -30,7 +31,7 @@ struct TailFetch {
     var name: String
     var source: NodeID
     var bytes: [UInt8] = []
-    /// Of the last request, or of the failure after which the next attempt waits.
+    /// The time of the last request, or of the failure after which the next attempt waits.
     var askedAt: Instant
     /// All of it has arrived, and the disk is writing it.
     var arrived: KeptTail?
@@ -49,7 +50,8 @@ package final class TailKeeper: CorePart {
         super.init(table)
     }
 
-    /// With nothing under way this node's copy of the catalog has all that its present and former runs have told.
+    /// Tells the catalog what it still lacks. This waits until the node's stream is open and empty, because only then
+    /// does the local catalog have everything that this run and earlier ones have reported.
     func reportTails() {
         let system = self.system
         self.forgetToldEnds()
@@ -84,7 +86,8 @@ package final class TailKeeper: CorePart {
             if beginnings.contains(where: { $0.term == lost.term }) {
                 return ledger.item(of: lost.group, lost.term)?.told.contains { $0.node == me.node } ?? false
             }
-            // That term came to nothing, and with it what its log lacked.
+            // The catalog has moved past that term without recording its beginning, so what its log lacked was not lost
+            // with it.
             return (beginnings.last?.term ?? 0) > lost.term
         }
         var uncounted: Set<GroupID> = []
@@ -95,7 +98,7 @@ package final class TailKeeper: CorePart {
                 uncounted.insert(lost.group)
             }
         }
-        // A stream's end lets the former primary settle, so it never goes ahead of the count.
+        // A stream's end lets the former primary settle, so it is not reported before the count of its lost writes.
         if isRecent { words += self.reports.ends.filter { !uncounted.contains($0.group) }.map { .streamEnded($0) } }
         if words.isEmpty {
             for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
@@ -143,7 +146,8 @@ package final class TailKeeper: CorePart {
         }
     }
 
-    /// Where this node's files differ from what the catalog says of them. O(items × files), a few times a second.
+    /// The reports that would bring the catalog's list in line with this node's files. O(items × files), a few times a
+    /// second.
     private func changesOfFiles() -> [TailLedger.Word] {
         guard self.now - self.reports.comparedAt >= .milliseconds(100) else { return [] }
         self.reports.comparedAt = self.now
@@ -179,7 +183,7 @@ package final class TailKeeper: CorePart {
         return self.roster.peers.first { $0.member.node == node }.map { $0.run > run } ?? true
     }
 
-    /// What the catalog still has to hear of this node, as far as this node's copy of it tells.
+    /// How many reports this node still owes the catalog, judged by its own copy of the catalog.
     package var untoldTails: Int {
         let kept = self.reports.kept.filter { tail in
             self.catalog.records[tail.group]?.history.successor(lacking: tail.first.index, of: tail.first.term) != nil
@@ -201,7 +205,7 @@ package final class TailKeeper: CorePart {
         }
     }
 
-    /// Items of the quarantine, as the command line has them.
+    /// The items of the quarantine, as JSON for the command line.
     package func tailsJSON() -> [UInt8] {
         Array(self.catalog.tailsJSON(walLosses: self.book.supervised.mapValues(\.losses)).utf8)
     }
@@ -228,8 +232,8 @@ package final class TailKeeper: CorePart {
         }
     }
 
-    /// After a snapshot took the place of entries that this node never applied: the replies to its own commands among
-    /// them are in the session.
+    /// Answers this node's commands from the replies in its session, after a snapshot has replaced entries that this
+    /// node never applied.
     func answerFromSession(of group: Group) {
         let me = self.configuration.me.node
         self.takeUpStream(of: group, sessionRun: group.sessions.run(of: me))
@@ -246,7 +250,8 @@ package final class TailKeeper: CorePart {
         group.origin.resend(toNewLeader: false, now: self.now)
     }
 
-    /// The first entry of a leader's term is applied; perhaps once more, as the state was made anew.
+    /// Ends all streams at the first entry of a leader's term. A rebuilt state applies that entry again, and this
+    /// node's own stream must not be ended a second time then.
     func endStreams(of group: Group, at index: LogIndex) {
         defer { group.sessions.endStreams() }
         let position = group.position(of: index)
@@ -259,7 +264,9 @@ package final class TailKeeper: CorePart {
 
     func noteRollback(of group: Group) { if group.hasClients { self.desk.noteRollback(at: group) } }
 
-    /// - Parameter applied: the last command of this node's stream that the next leader has; nil: not even its beginning.
+    /// Ends this node's stream, reports its lost writes, and moves its unanswered commands into a new stream.
+    ///
+    /// - Parameter applied: the stream's last command that the next leader has, or nil if it lacks even the session.
     func endStream(of group: Entrance, applied: UInt64?, before term: Term) {
         guard applied != nil || group.origin.state == .open else { return }
         let answered = group.origin.firstUnapplied - 1
@@ -280,8 +287,9 @@ package final class TailKeeper: CorePart {
         self.effects.wantsTurn = true
     }
 
-    /// A cache's replay leaves alone keys that were written since. A database's cannot tell a transaction that ran again from a new
-    /// one, so nothing runs again there before the catalog knows:
+    /// Queues the report of a stream's end. For a database, it also holds back the unanswered commands until the
+    /// catalog has that report. A cache's replay leaves alone keys that were written since, but a database's replay
+    /// cannot tell a transaction that ran again from a new one:
     ///
     /// 1. An insert is in the old primary's log, unanswered. It runs again at the new primary, with another id, and is acknowledged.
     /// 2. Its node dies before it has told the catalog.
@@ -303,8 +311,8 @@ package final class TailKeeper: CorePart {
         if self.reports.ends.count > TailLedger.maxStreamEnds { self.reports.ends.removeFirst() }
     }
 
-    /// A snapshot took the place of entries that this node never applied, the end of its stream among them: what became of
-    /// commands that were under way nobody knows.
+    /// Moves to the stream that the session names, after a snapshot has replaced entries among which this node's stream
+    /// ended. The outcome of the commands that were under way can no longer be learned.
     func takeUpStream(of group: Entrance, sessionRun: Run) {
         var run = sessionRun
         guard run != group.origin.run else { return }
@@ -313,7 +321,7 @@ package final class TailKeeper: CorePart {
             run = group.origin.run + 1
         }
         guard OriginStream.nodeRun(run) == OriginStream.nodeRun(group.origin.run) else { return }
-        // Which of the answered ones were lost only the files of the quarantine can tell.
+        // Only the quarantine's files can tell which of the answered commands were lost.
         if group.origin.firstUnapplied > 1 || group.origin.hasSent { self.noteEnd(of: group, isCounted: false) }
         self.desk.clients.doubtWrites(in: group.id)
         var given: [(ClientID, Int)] = []
@@ -336,12 +344,13 @@ package final class TailKeeper: CorePart {
 /// Every node keeps a copy of every file of the quarantine that holds a lost write, so the writes outlive the disk, and the
 /// membership, of the node that lost them. A node fetches one file at a time, and tells the catalog when its copy is durable.
 extension TailKeeper {
-    /// A log holds no more than this that is not agreed. A larger quarantine file stays on its own node only.
+    /// The largest file that is fetched. A log holds no more than this that is not agreed, and a larger file stays on
+    /// its own node only.
     private static let maxTailBytes: UInt64 = 1 << 30
 
     /// The files that must be on the disk.
     package var keptTails: [String] { self.reports.kept.map(\.name) }
-    /// Changes whenever they may have.
+    /// Changes whenever `keptTails` may have changed.
     package var keptTailsVersion: UInt64 { self.reports.keptVersion }
 
     func copyTails() {
@@ -360,7 +369,7 @@ extension TailKeeper {
             self.roster.peers.contains { $0.member.node == file.node && $0.isConnected && !$0.isUnreachable }
         }
         guard !sources.isEmpty else { return }
-        // By chance, so that one unreadable copy holds up no other.
+        // The source is chosen at random, so that one unreadable copy holds up no other.
         let file = sources[Int(self.turn.random.below(UInt64(sources.count)))]
         self.reports.fetch = TailFetch(name: file.name, source: file.node, askedAt: self.now)
         self.effects.messages.append((file.node, .quarantine(TailTransfer(file.name, offset: 0, .wanted))))
@@ -408,13 +417,13 @@ extension TailKeeper {
         self.effects.snapshots.append(.copyTail(name: fetch.name, file))
     }
 
-    /// - Parameter size: of the whole file; 0 if it cannot be read.
+    /// - Parameter size: the size of the whole file, or 0 if it cannot be read.
     package func tailLent(_ name: String, offset: UInt64, size: UInt64, bytes: [UInt8], to node: NodeID) {
         self.effects.messages.append(
             (node, .quarantine(TailTransfer(name, offset: offset, .piece(size: size, bytes: bytes)))))
     }
 
-    /// Its file is durable.
+    /// Adds a tail whose file is durable.
     func keep(_ tail: KeptTail) {
         self.reports.kept.removeAll { $0.name == tail.name }
         self.reports.kept.append(tail)
