@@ -9,18 +9,18 @@ extension NodeCore {
     /// The group's share of the limit that all logs have together.
     package func logShare(of id: GroupID) -> Int? { self.table.groups[id].map(self.memory.maxLogBytes(of:)) }
 
-    /// It hears all peers, and knows who leads the system group.
+    /// Whether this node reaches all peers, and knows who leads the system group.
     package var trustsEverybody: Bool {
         self.roster.peers.allSatisfy { $0.isConnected && !$0.isUnreachable }
             && self.table.wake(.system)?.replica.leader != nil
     }
 
-    /// It leads, and all members have its seal: the other strategy is asked for now.
+    /// Whether this node leads and all members have its seal, which is when it asks for the new strategy.
     package func hasSealedForAll(_ id: GroupID) -> Bool {
         self.table.wake(id).map { $0.replica.isSealed && $0.replica.isHadByAll } ?? false
     }
 
-    /// Where this node leads the system group it decides these, one after the other, for no reason.
+    /// Makes these decisions one after the other without cause, if this node leads the system group.
     package func misdecide(_ changes: [GroupRecord.Change], of id: GroupID) {
         guard let system = self.table.wake(.system), system.isLeader, !self.decisions.hasUndecided(system),
             let version = self.record(of: id)?.version
@@ -29,7 +29,7 @@ extension NodeCore {
         self.decisions.decide(.changeGroups(changes), in: system)
     }
 
-    /// Changes its facts before each report.
+    /// Falsifies this node's facts before each report.
     package func misreport(_ change: @escaping (inout FactSet) -> Void) { self.reporter.mistake = change }
 
     /// Its replicas forget their promises to holders of leases.

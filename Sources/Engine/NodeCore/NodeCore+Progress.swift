@@ -17,7 +17,7 @@ extension NodeCore {
         return lags
     }
 
-    /// Of the snapshots and clones that peers are sending to this node.
+    /// The progress of the snapshots and clones that peers are sending to this node.
     package var incomingSnapshotBytes: (received: UInt64, total: UInt64) {
         var bytes: (received: UInt64, total: UInt64) = (0, 0)
         for group in self.table.groups {

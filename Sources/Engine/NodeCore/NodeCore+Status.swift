@@ -18,7 +18,7 @@ package struct GroupStatus: Sendable {
 
 /// A space as this node sees it, with a copy or without.
 package struct SpaceStatus: Sendable {
-    /// That it has now, also while it changes to another.
+    /// The strategy in effect, even while the space is changing to another.
     package var strategy: Strategy
     package var leader: NodeID?
     package var members: Membership
@@ -29,11 +29,11 @@ package struct SpaceStatus: Sendable {
 package struct PeerStatus: Sendable {
     package var node: NodeID
     package var isUp: Bool
-    /// Of its present or last connection; 0 before the first.
+    /// The run of the present or last connection, or 0 before the first.
     package var run: Run
-    /// That its program knows; 0 before the first connection.
+    /// The highest version that the peer's program knows, or 0 before the first connection.
     package var version: UInt16
-    /// Of the default group, where this node leads it; else 0.
+    /// The peer's match index in the default group if this node leads it, and otherwise 0.
     package var matchIndex: LogIndex
 }
 
@@ -98,11 +98,11 @@ extension NodeCore {
         return group.paged?.size ?? group.checkpoint.durableSize + group.replica.logBytes + contents
     }
 
-    /// What this node's clients are answered from, to look at on the core loop: another object where the state is made anew, and
-    /// an empty one where another node answers them.
+    /// The state from which this node's clients are answered, for use on the core loop. It is a new object after a
+    /// rebuild, and an empty one if another node answers the clients.
     package func machine(of id: GroupID) -> (any StateMachine)? { self.table.entrance(id)?.machine }
 
-    /// - Parameter withOwn: also what this node alone knows of, as where no majority takes it into the ledger.
+    /// - Parameter withOwn: also lists what only this node knows, for example because no majority can write the ledger.
     package func incidents(withOwn: Bool = false, latest: Int = .max) -> [Incident] {
         self.catalog.incidents(
             latest: latest, in: withOwn ? self.reporter.ownView : nil, present: self.reporter.present,

@@ -26,7 +26,7 @@ package struct Topology: Sendable {
     package var me: NodeID
     /// In ascending order.
     package var nodes: [Node]
-    /// It may have failed since.
+    /// The last known leader, which may have failed since.
     package var leader: NodeID?
     package var term: Term = 0
     /// This node turns the space's clients away.

@@ -14,7 +14,8 @@ package import Replication
 /// | an operator's request, or the end of its pause for lack of memory | does the same |
 package final class Containment: CorePart {
     private static let pauseBeforeAsking = Nanoseconds.milliseconds(500)
-    /// Halted replicas cannot confirm the snapshot that they wait for.
+    /// How long a snapshot for halted replicas waits for confirmation. The wait is short because those replicas cannot
+    /// confirm it.
     private static let patienceForConfirmation = Nanoseconds.seconds(2)
 
     private let book: IncidentBook
@@ -25,9 +26,9 @@ package final class Containment: CorePart {
     private var history: CrashHistory
     /// Commands that this run has left out, until the catalog has that.
     private var skipped: [CrashLedger.Command] = []
-    /// Their files, on the way to the quarantine.
+    /// The files of skipped commands that are being written to the quarantine.
     private var unsaved: [KeptTail] = []
-    /// By the groups' ticks, since the last report.
+    /// A group's tick has found a halted replica, and its incident is not over yet.
     private var hasHalted = false
     private var bans: [Ban] = [] {
         didSet { if self.bans != oldValue { self.effects.events.append(.bansChanged(self.bans)) } }
@@ -60,7 +61,8 @@ package final class Containment: CorePart {
         return open.sorted { $0.command.point < $1.command.point }
     }
 
-    /// Whether it is the first command that its space waits before, and no running replica is left to get past it.
+    /// Whether only an operator can end this case: it is the first command that holds up its space, and no running
+    /// replica is left that could get past it.
     package func needsOperator(_ subject: CrashLedger.Case) -> Bool {
         let cases = self.cases(holdingUp: subject.command.group)
         let running = self.holders(of: subject.command.group).filter(self.roster.isUp)
@@ -76,7 +78,7 @@ package final class Containment: CorePart {
 
     package func maySkip(_ command: CrashLedger.Command) -> Bool { self.ledger[command]?.maySkip == true }
 
-    /// Of the whole cluster.
+    /// The crashes in the whole cluster that have led to a ban.
     package func banningCrashes(at now: WallTime) -> [(crash: CrashLedger.Crash, incident: UInt64)] {
         self.catalog.banningCrashes(at: now)
     }
@@ -131,7 +133,7 @@ package final class Containment: CorePart {
 
     // MARK: Applying
 
-    /// The replica has come to a suspect. False if it halts.
+    /// The replica has reached a suspect command. Returns true if it leaves the command out, and false if it halts.
     func leavesOut(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, in group: Group) -> Bool {
         guard group.hasAgreedToSkip(command.key) else {
             self.halt(group, .before(command))
@@ -150,7 +152,7 @@ package final class Containment: CorePart {
         self.effects.events.append(.halted(group.id, group.appliedIndex + 1, hasMissedSkip: reason == .missedSkip))
     }
 
-    /// As an entry with no other command.
+    /// Saves a skipped command in the quarantine, as an entry with no other command.
     private func quarantine(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, at time: WallTime) {
         var (commands, payload): ([UInt8], [UInt8]) = ([], [])
         commands.append(littleEndian: UInt32(bytes.count))
@@ -167,14 +169,14 @@ package final class Containment: CorePart {
         self.effects.snapshots.append(.copyTail(name: command.fileName, Quarantine.encode(command.group, [entry])))
     }
 
-    /// The disk has answered for a file of the quarantine. Nil if that is no skipped command's.
+    /// Takes the file of a skipped command, now that the disk has answered for it. Nil if the name is no such file's.
     func takeFile(named name: String) -> KeptTail? {
         self.unsaved.firstIndex { $0.name == name }.map { self.unsaved.remove(at: $0) }
     }
 
     // MARK: Ways out
 
-    /// At the group's ticks.
+    /// At the group's tick, looks for a way past its halt, or helps other replicas past theirs.
     func supervise(_ group: Group) {
         guard let halt = group.halt else { return self.offerState(of: group) }
         self.hasHalted = true
@@ -193,7 +195,8 @@ package final class Containment: CorePart {
         self.effects.messages.append((source, .snapshotWanted(group: group.id, atLeast: index)))
     }
 
-    /// The leader, unless it has halted at the same command. Then any replica that has not, such as one without a vote.
+    /// The node to ask for a snapshot past the halt. That is the leader, unless it has halted at the same command. Then
+    /// it is any replica that has not, such as one without a vote.
     private func source(for group: Group) -> NodeID? {
         guard let leader = group.replica.leader?.node else { return nil }
         guard let subject = group.halt?.command.flatMap({ self.ledger[$0] }), subject.testimony(of: leader) != nil
@@ -215,7 +218,7 @@ package final class Containment: CorePart {
         _ = group.replica.transfer(to: node, now: self.now, into: &group.effects)
     }
 
-    /// A log without holes shows that it is the only such entry.
+    /// Proposes the entry that skips the command. The log must have no holes, or it could hide an earlier such entry.
     private func proposeSkip(of key: CommandKey, in group: Group) {
         guard group.replica.hasCommittedInTerm, group.replica.isWhole, group.skipEntry(of: key) == nil
         else { return }
@@ -224,7 +227,8 @@ package final class Containment: CorePart {
             into: &group.effects)
     }
 
-    /// A voter comes to lead, and is asked for a checkpoint. A replica without a vote takes a snapshot by itself.
+    /// Makes a snapshot for halted replicas, if this one has got past their command. A voter comes to lead and is then
+    /// asked for a checkpoint. A replica without a vote cannot lead, so it takes a snapshot by itself.
     private func offerState(of group: Group) {
         guard !self.ledger.cases.isEmpty, group.hasState, !group.isMidEntry,
             let subject = self.cases(holdingUp: group.id).last(where: { $0.command.index <= group.appliedIndex }),
@@ -240,7 +244,8 @@ package final class Containment: CorePart {
         }
     }
 
-    /// Call it only while no report is under way. Otherwise:
+    /// Lets a halted replica try its command again if that is due. Call it only while no report is under way.
+    /// Otherwise:
     ///
     /// 1. This node's testimony is on its way to the catalog, and so does not bind the replica yet.
     /// 2. The replica runs the command, and answers its client.
@@ -252,7 +257,7 @@ package final class Containment: CorePart {
         let halted = self.ledger.cases.flatMap(\.halted).map(\.node)
         let running = self.table.nodes.map(\.node).filter(self.roster.isUp)
         group.halt?.retryPause.follow(halted: halted, running: running, now: self.now)
-        // Another replica's state gets it past the command without any risk.
+        // A skip or another replica's state gets this one past the command without the risk of a retry.
         guard subject?.maySkip != true, group.incoming == nil else { return }
 
         // A node that is first in line and has no testimony has just tried.
@@ -265,7 +270,8 @@ package final class Containment: CorePart {
         self.inform(group)
     }
 
-    /// From then on, a kill is not blamed on a command of the replay.
+    /// Ends the recording once all groups have replayed what earlier runs applied. From then on, a kill is not blamed
+    /// on a command of the replay.
     private func considerFinishingReplay() {
         guard let replay = self.history.replay, !replay.isFinished, self.table.followed.isCurrent else { return }
         guard self.table.groups.allSatisfy({ $0.crashGuard?.isReplayed(by: $0.appliedIndex) ?? true }) else { return }
@@ -307,7 +313,8 @@ package final class Containment: CorePart {
         self.book.repairedAll(.halted)
     }
 
-    /// With nothing under way, this node's copy of the catalog has all that it has reported.
+    /// Tells the catalog what it still lacks. This waits until the node's stream is empty, because only then does the
+    /// local catalog have all earlier reports.
     private func report() {
         let system = self.system
         guard self.table.hasAgreed(on: .crashContainment), self.table.isCatalogCurrent, system.origin.state == .open,

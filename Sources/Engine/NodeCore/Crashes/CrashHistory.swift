@@ -8,12 +8,14 @@ package struct CrashHistory {
     private var fatal: FatalCommands
     /// Nil if a kill leaves no trace.
     let replay: ReplayTrace?
-    /// Until their groups are opened. They record from the start, in case this run crashes before that.
+    /// The guards inherited from the last crash note, until their groups are opened. They record from the start, in
+    /// case this run crashes before that.
     private var inherited: [GroupID: ReplicaGuard] = [:]
     private var unreported: [CrashNote]
     private var timesReported = 0
 
-    /// - Parameter previousRun: only its note proves anything. After an older one, a run has ended without a note.
+    /// - Parameter previousRun: the run before this one. Only its note proves how far the replicas got. After an older
+    ///   note, some run has ended without leaving one.
     package init(
         of node: NodeID, notes: [CrashNote], build: String, previousRun: RunMark?, replay: (any ReplayRecorder)?,
         makeRecorder: @escaping (GroupID) -> any ReplicaRecorder
@@ -22,7 +24,7 @@ package struct CrashHistory {
         self.makeRecorder = makeRecorder
         self.fatal = FatalCommands(notes: notes, build: build, previousRun: previousRun)
         self.replay = replay.map(ReplayTrace.init)
-        // The ledger learns of a kill from the peers, and an operator may have sent it.
+        // Kills are not reported: the ledger learns of them from the peers, and an operator may have sent the signal.
         self.unreported = notes.filter { $0.cause != .killed }
         for (group, reach) in notes.first(where: { $0.run == previousRun })?.reaches ?? [:] {
             self.inherited[group] = ReplicaGuard(of: group, makeRecorder(group), inheriting: reach)
@@ -41,10 +43,11 @@ package struct CrashHistory {
         self.fatal.reason(for: command.key, in: command.group)
     }
 
-    /// A testimony still binds, until the catalog has its withdrawal.
+    /// Drops this node's own reason to halt. Its testimony still binds it until the catalog has the withdrawal.
     mutating func allowRetry(of command: CrashLedger.Command) { self.fatal.forget(command.key, in: command.group) }
 
-    /// A testimony binds every later run, whatever its program, and even if its disk is new.
+    /// The commands before which the group's replica must stop. A testimony binds every later run, whatever its
+    /// program, and even if its disk is new.
     func suspects(in group: GroupID, by ledger: CrashLedger) -> Set<CommandKey> {
         let binding = ledger.cases.filter {
             $0.command.group == group && ($0.maySkip || $0.testimony(of: self.node) != nil)
@@ -56,7 +59,8 @@ package struct CrashHistory {
 
     var hasUnreported: Bool { !self.unreported.isEmpty }
 
-    /// Clients wait for one attempt to report, since the next request may be the one that it bans.
+    /// Whether clients must still wait for one attempt to report a crash, since their next request may be the one that
+    /// the report bans.
     var delaysService: Bool { self.hasUnreported && self.timesReported < 2 }
 
     /// Call it when no earlier report is under way.

@@ -27,7 +27,7 @@ package struct FatalCommands {
         }
     }
 
-    /// Those of the latest runs, as far back as each has left one. The latest comes first.
+    /// The notes of the latest runs, back to the first run that left none. The latest comes first.
     private static func unbrokenNotes(among notes: [CrashNote], upTo previousRun: RunMark?) -> [CrashNote] {
         guard var run = previousRun?.run else { return [] }
         var unbroken: [CrashNote] = []

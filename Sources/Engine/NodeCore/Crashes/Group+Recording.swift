@@ -16,7 +16,8 @@ extension Group {
         return completion
     }
 
-    /// Servers refuse a banned request too, but they do not see a guest's, nor a shard's part of one.
+    /// Runs a read, unless it is banned. Servers refuse banned requests too, but they see neither a guest's reads nor a
+    /// shard's part of a request.
     func read(_ query: UnsafeRawBufferPointer, from client: ClientID, _ call: inout Call) -> Completion {
         guard let guarded = self.crashGuard else { return self.machine.read(query, &call) }
         if !guarded.bans.isEmpty, !self.isReadPaused,

@@ -19,8 +19,8 @@ struct Halt {
 }
 
 extension Group {
-    /// Of a halted replica: the least index of a snapshot that lets it go on. One from between a command and its skip entry
-    /// has the command's effect, and would replace what may be the only state that lacks it.
+    /// The least index of a snapshot that lets a halted replica go on. A snapshot from between a command and its skip
+    /// entry does not do: it has the command's effect, and would replace what may be the only state that lacks it.
     var indexPastHalt: LogIndex? {
         self.halt.map { $0.command.flatMap { self.skipEntry(of: $0.key) } ?? self.appliedIndex + 1 }
     }

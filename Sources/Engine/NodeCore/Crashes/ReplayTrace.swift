@@ -15,7 +15,7 @@ final class ReplayTrace {
 
     var isRecording: Bool { !self.isFinished && self.recorder.wasInterrupted }
 
-    /// Also when a paused command goes on.
+    /// Records that a command begins, or that a paused one continues.
     func begin(_ command: ReplayedCommand) {
         guard self.unfinished.last?.group != command.group else { return }
         self.unfinished.removeAll { $0.group == command.group }

@@ -12,7 +12,8 @@ final class ReplicaGuard {
     var trace: ReplayTrace?
     private let group: GroupID
     private var space = ""
-    /// Commands that it stops before. Nil until the catalog is current: nothing is applied meanwhile.
+    /// The commands before which the replica stops. Nil until the catalog is current, and nothing is applied until
+    /// then.
     private(set) var suspects: Set<CommandKey>?
     /// Commands that the state has left out, and whose skip entries it has not reached.
     private var leftOut: Set<CommandKey> = []
@@ -70,7 +71,8 @@ final class ReplicaGuard {
 
     var needsReadIndex: Bool { self.rosterVersion != nil && self.rosterVersion != self.provedVersion }
 
-    /// False while an earlier question may still be answered.
+    /// Notes a request for a read index, and returns whether to send it. It returns false while an earlier one may
+    /// still be answered.
     func asks(_ leader: MemberID?, ticket: UInt64, now: Instant, patience: Nanoseconds) -> Bool {
         if let question, question.leader == leader, now - question.at < patience { return false }
         self.question = (ticket, leader, now)
@@ -99,7 +101,8 @@ final class ReplicaGuard {
 
     // MARK: Skips
 
-    /// No snapshot is taken meanwhile, because it would not tell whether it has the command's effect.
+    /// Whether a command was left out whose skip entry is still ahead. No snapshot is taken meanwhile, because it would
+    /// not show whether it has the command's effect.
     var awaitsSkipEntry: Bool { !self.leftOut.isEmpty }
 
     func leaveOut(_ key: CommandKey) { self.leftOut.insert(key) }

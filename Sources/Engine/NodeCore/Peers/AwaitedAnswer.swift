@@ -2,19 +2,19 @@ import Replication
 
 /// For how long a peer's core has owed this node an answer. One for each pair of nodes, however many groups there are.
 ///
-/// Heartbeats say that a process lives; whether anything can be done with it, its answers say. Followers answer entries
-/// when these are on disk, and a slow disk is no reason to hold anyone for lost: so what has waited for a while is followed
-/// by a question on the same connection, which the core answers at once.
+/// Heartbeats show only that a process lives. Its answers show that it can be worked with. Followers answer entries
+/// only when those are on disk, and a slow disk is no reason to give a peer up. So a message that has waited for a
+/// while is followed by a question on the same connection, which the peer's core answers at once.
 struct AwaitedAnswer {
-    /// When the oldest thing left that has no answer yet; or when the connection ended.
+    /// When the oldest unanswered message left, or when the connection ended.
     private(set) var since: Instant?
     private var question: (number: UInt64, at: Instant)?
     /// The question whose answer gives the next sample of the round trip. Any other answer ends `question`, but not this.
     private var timed: (number: UInt64, at: Instant)?
     private var lastNumber: UInt64 = 0
     private var askedAt = Instant(nanoseconds: 0)
-    /// A connection ended while something waited. What small messages bring on the next one counts for nothing until all
-    /// that was sent again is followed by an answer:
+    /// A connection has ended. On the next one, only the answer to a question ends the wait, because the question
+    /// travels behind everything that is sent again. Answers to small messages prove too little:
     ///
     /// 1. Large packets from A are lost. A's append to B does not arrive; the connection is made anew.
     /// 2. B answers A's first small message on it. The append goes out again, and is lost again.
@@ -26,7 +26,7 @@ struct AwaitedAnswer {
     /// 2. The link is always busy, so B would never doubt A.
     private var isOneWay = false
     private var connectedAt = Instant(nanoseconds: 0)
-    /// The slowest answer of late.
+    /// The slowest recent answer.
     private var slowest: (time: Nanoseconds, at: Instant) = (0, Instant(nanoseconds: 0))
     /// When an answer last took so long that a packet may have been lost.
     private var delayedAt: Instant?
@@ -36,15 +36,17 @@ struct AwaitedAnswer {
 
     /// An idle link is probed this often, which measures it and finds faults that heartbeats do not show.
     static let probeInterval = Nanoseconds.milliseconds(500)
-    /// Early enough that the question can be lost once, and still be answered within the least patience.
+    /// How long a message waits before a question follows it. The question can then be lost once, and still be answered
+    /// within the least patience.
     static let askAfter = Nanoseconds.milliseconds(50)
     static let betweenQuestions = Nanoseconds.milliseconds(50)
-    /// After a new connection: what is sent again is to be on its way before the question, which takes two or three ways
-    /// there and back.
+    /// How long after a new connection the question waits. The messages that are sent again must be ahead of it, and
+    /// that takes two or three round trips.
     private var settledAfter: Nanoseconds { .milliseconds(50) + min(3 * self.slowest.time, .milliseconds(450)) }
-    /// TCP repeats what is lost after 200, 400, 800 ms. A quiet link may lose one packet.
+    /// The range of the wait for an answer. TCP repeats a lost packet after 200, 400 and 800 ms, and the lower bound
+    /// lets a quiet link lose one.
     static let patience = Nanoseconds.milliseconds(300)...Nanoseconds.milliseconds(1500)
-    /// A link that has lost one of late may lose both a request and its answer.
+    /// The least wait on a link that has lately lost a packet, since it may lose both a request and its answer.
     private static let leastPatienceWhenLossy = Nanoseconds.milliseconds(600)
     private static let leastPatienceWhenUrgent = Nanoseconds.milliseconds(250)
     /// For so long a slow answer is remembered.
@@ -76,7 +78,7 @@ struct AwaitedAnswer {
         self.isUrgent = true
     }
 
-    /// Something left, or should have, that wants an answer.
+    /// Notes that a message which needs an answer has left, or should have.
     mutating func sent(now: Instant) { if self.since == nil { self.since = now } }
 
     /// The peer's core has answered something.
@@ -85,7 +87,8 @@ struct AwaitedAnswer {
     /// It has answered a question.
     mutating func answered(_ number: UInt64, now: Instant) {
         if let timed = self.timed, timed.number <= number {
-            // A full outbox drops questions too.
+            // A later answer ends the timing without a sample, because a full outbox may have dropped the timed
+            // question.
             if timed.number == number { self.roundTrip.add(now - timed.at) }
             self.timed = nil
         }
@@ -94,7 +97,7 @@ struct AwaitedAnswer {
 
     private mutating func end(now: Instant) {
         let waited = self.waited(now: now)
-        // An outage is not how the link is.
+        // A wait across a broken connection is no sample of the link's usual speed.
         if !self.isSentAgain {
             if waited > self.slowest.time || now - self.slowest.at >= Self.memory { self.slowest = (waited, now) }
             if waited >= Self.patience.lowerBound / 2 { self.delayedAt = now }
@@ -105,7 +108,8 @@ struct AwaitedAnswer {
         self.isUrgent = false
     }
 
-    /// - Parameter isSame: the process that was there before. What that one left without an answer is not another's doing.
+    /// - Parameter isSame: the peer is the process that was connected before. A new process is not blamed for what its
+    ///   predecessor left unanswered.
     mutating func connected(isSame: Bool, now: Instant) {
         self.connectedAt = now
         self.question = nil
@@ -123,12 +127,13 @@ struct AwaitedAnswer {
         self.sent(now: now)
     }
 
-    /// Time in which this node, or the peer's core, did not run.
+    /// Excuses time in which this node, or the peer's core, did not run.
     mutating func takeOff(_ time: Nanoseconds, now: Instant) {
         if let since = self.since { self.since = min(since + time, now) }
     }
 
-    /// Much has moved on the connection during that time, which ends now. What moved before the wait began delays nothing.
+    /// Excuses `time`, which ends now, because much data moved on the connection during it. Data that moved before the
+    /// wait began has delayed nothing, and is no excuse.
     mutating func wasBusy(for time: Nanoseconds, now: Instant) {
         guard !self.isOneWay else { return }
         if self.waited(now: now) >= min(time, Self.patience.lowerBound / 2) { self.takeOff(time, now: now) }
@@ -136,7 +141,7 @@ struct AwaitedAnswer {
 
     /// The number of a question that is to go out now, on a connection that is up.
     ///
-    /// - Parameter isSilent: no datagram comes from the peer: silence on one way is a question on the other.
+    /// - Parameter isSilent: no heartbeat datagram is arriving from the peer, so it is asked on the connection instead.
     mutating func nextQuestion(now: Instant, isSilent: Bool) -> UInt64? {
         guard self.question == nil else { return nil }
         let isDue = self.waited(now: now) >= Self.askAfter && now - self.connectedAt >= self.settledAfter

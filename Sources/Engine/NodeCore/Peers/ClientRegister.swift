@@ -51,7 +51,7 @@ package struct ClientRegister: Sendable {
     /// report is sent once more: if two hosts held the address, the other one learns from it that there is work to do.
     package mutating func release() {
         guard let tenure = self.tenure.take(), let last = self.report(of: self.node) else { return }
-        // Former clients that are still here have not had all their rounds.
+        // Former clients are included, because they have not had all their rounds of tickles.
         let connections = last.clients.connections + (tenure.formerClients?.connections ?? [])
         let clients = ClientList(address: self.address, connections: connections)
         self.publish(ClientReport(holder: self.node, replacesOthers: false, clients: clients))

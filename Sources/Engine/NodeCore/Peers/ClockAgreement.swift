@@ -10,7 +10,7 @@ struct ClockReading {
         self.at = at
     }
 
-    /// What they show later, if they make no step.
+    /// What those clocks show at `now`, if they have not stepped.
     func projected(to now: Instant) -> WallTime { WallTime(nanoseconds: self.time.nanoseconds &+ (now - self.at)) }
 
     func leads(to time: WallTime, now: Instant, by rules: ClockRules) -> Bool {
@@ -31,18 +31,19 @@ struct ClockAgreement {
     private var start: ClockReading?
     /// When a reading has last fitted `start`.
     private var confirmedAt = Instant(nanoseconds: 0)
-    /// The first of the readings since then. It replaces `start` if they go on.
+    /// The first of the readings that have not fitted `start` since. It replaces `start` if they last beyond `grace`.
     private var rival: ClockReading?
     /// The reading of this run that was furthest ahead.
     private var highest: ClockReading?
 
-    /// Caches follow what a majority has reached, also while the clocks differ, as hardware clocks do by some seconds.
+    /// Tracks the furthest time that a majority has reached. Caches follow that time even while the clocks differ, as
+    /// hardware clocks do by some seconds.
     mutating func note(reached: WallTime, now: Instant) {
         guard reached.nanoseconds > 0, reached >= self.highest?.projected(to: now) ?? reached else { return }
         self.highest = ClockReading(reached, at: now)
     }
 
-    /// - Parameter time: on which they agree now; nil if they do not.
+    /// - Parameter time: the time on which a majority's clocks agree now, or nil if they do not.
     mutating func note(_ time: WallTime?, now: Instant, by rules: ClockRules) {
         if let time, self.start?.leads(to: time, now: now, by: rules) == true {
             self.confirmedAt = now
@@ -57,13 +58,13 @@ struct ClockAgreement {
         if self.start == nil || now - self.confirmedAt > Self.grace { self.start = self.rival }
     }
 
-    /// For how long they have agreed without a step. Nil unless they show `time` now.
+    /// For how long the clocks have agreed without a step. Nil unless they show `time` now.
     func duration(leadingTo time: WallTime, now: Instant, by rules: ClockRules) -> Nanoseconds? {
         guard let start, start.leads(to: time, now: now, by: rules) else { return nil }
         return now - start.at
     }
 
-    /// How far they are behind the furthest that this node has seen them.
+    /// How far the clocks are behind the furthest reading that this node has seen.
     func stepBack(now: Instant) -> Nanoseconds {
         guard let present = self.start?.projected(to: now), let highest = self.highest?.projected(to: now) else {
             return 0

@@ -1,27 +1,28 @@
 import Catalog
 import Replication
 
-/// Whether this machine's wall clock is what the others' are. Expiry does not go by it (`StateClock`); what databases call `now()`,
-/// signatures of requests and certificates do.
+/// Checks whether this machine's wall clock agrees with the others'. Expiry does not depend on it (`StateClock`), but a
+/// database's `now()`, the signatures of requests and certificates do.
 struct ClockCheck {
     /// Clocks that are set by a time server are far nearer to each other.
     static let maxSkew: Int64 = 1_000_000_000
-    /// One that is set right at once is nobody's concern; and a machine that wakes up is told the time only then.
+    /// How long a change must last before it is reported. A clock that is corrected at once does no harm, and a machine
+    /// that wakes up learns the time only afterwards.
     static let patience = Nanoseconds.seconds(3)
 
     /// More than 70 years.
     private static let farthest: Int64 = 1 << 61
 
-    /// In nanoseconds, while it is off.
+    /// How many nanoseconds the clock is ahead. Nil unless it is off.
     private(set) var ahead: Int64?
     private var changesSince: Instant?
 
     /// - Parameters:
     ///   - others: how far each of the other voters' clocks is ahead of this one's.
-    ///   - majority: of all voters.
-    /// - Returns: whether it is off from here on, or well again.
+    ///   - majority: how many of those clocks must agree with each other.
+    /// - Returns: whether the verdict has changed, in either direction.
     mutating func judge(others: [Int64], majority: Int, now: Instant) -> Bool {
-        // What a peer says of its clock may be anything: no difference of two overflows.
+        // A peer may report any time, so the values are clamped, and no difference of two can overflow.
         let sorted = others.map { max(-Self.farthest, min($0, Self.farthest)) }.sorted()
         let agreeing = sorted.indices.first { first in
             let last = first + majority - 1

@@ -38,8 +38,8 @@ final class ClockKeeper: CorePart {
         }
     }
 
-    /// Keys that are over are freed by the next entry. Where nobody writes, the leader adds one once there is something to
-    /// free, or something to say about the clock.
+    /// Asks for a time entry if there are expired keys to free, or a change of the clock to log. Expired keys are freed
+    /// by the next entry, and an idle cache would have none.
     func considerTime(of group: Group) {
         self.forgetJump(ofUnused: group)
         if self.table.isTimeDue(for: group) || self.changeDue(in: group) != nil { group.wantsTime = true }
@@ -72,7 +72,8 @@ final class ClockKeeper: CorePart {
         return self.hasBacklog(group, at: time) ? nil : .correction(to: target)
     }
 
-    /// A correction frees all that is over at once. So the many keys that a jump ends go first, a slice with each entry.
+    /// Whether many expired keys are still to be freed. A correction would free them all at once, so it waits until
+    /// they have gone, a slice with each entry.
     private func hasBacklog(_ group: Group, at time: WallTime) -> Bool {
         guard let next = group.machine.nextChange, next < time else { return false }
         return next.distance(to: time) > Self.usualBacklog

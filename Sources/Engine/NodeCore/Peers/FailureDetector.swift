@@ -8,7 +8,8 @@ package import Replication
 package struct FailureDetector: Sendable {
     package struct Options: Sendable {
         package var floor: Nanoseconds = .milliseconds(150)
-        /// Where beats come over a stream alone, whose own repetitions (after 200 and 400 ms) are no silence.
+        /// The floor if heartbeats arrive only over TCP, whose retransmissions after 200 and 400 ms must not count as
+        /// silence.
         package var streamFloor: Nanoseconds = .milliseconds(700)
         package var ceiling: Nanoseconds = .seconds(3)
         /// What a link's timeout is before anything was measured.
@@ -22,7 +23,7 @@ package struct FailureDetector: Sendable {
     private struct Link {
         var node: NodeID
         var lastBeat: Instant
-        /// Judged from here on: the last beat, or the end of a time in which we ourselves did not run.
+        /// Silence is measured from here: the last heartbeat, moved on by any time in which this process did not run.
         var silentSince: Instant
         var mean: Nanoseconds = 0
         var deviation: Nanoseconds = 0
@@ -52,8 +53,8 @@ package struct FailureDetector: Sendable {
         }
         if isDatagram { self.links[at].lastDatagram = max(self.links[at].lastDatagram, instant) }
         guard instant > self.links[at].lastBeat else { return }
-        // An outage of the peer, or of ourselves, is one long interval that says little of the link: none counts for more
-        // than what would have been suspected. A link that has become slow is still learnt, in a few steps.
+        // An outage of either node is one long interval that says little about the link, so intervals are capped at the
+        // timeout. A link that has become slow is still learned, in a few steps.
         let interval = min(instant - self.links[at].lastBeat, self.timeout(of: node))
         self.links[at].lastBeat = instant
         self.links[at].silentSince = max(self.links[at].silentSince, instant)
@@ -70,9 +71,10 @@ package struct FailureDetector: Sendable {
         }
     }
 
-    /// A process has come under the node's number: its silence begins now, also where none of its beats ever counts.
+    /// Starts measuring the silence of a new process under the node's number, even if none of its heartbeats ever
+    /// counts. Otherwise:
     ///
-    /// 1. Node 2's disk hangs. Node 1 starts anew, connects to it, and takes no beat of it for good.
+    /// 1. Node 2's disk hangs. Node 1 restarts, connects to it, and counts none of its heartbeats.
     /// 2. Node 2 loses power. Node 1 has no link to judge, so node 2 is never silent.
     /// 3. Node 2 comes back, and is refused for ever: its number is taken.
     mutating func begin(_ node: NodeID, at instant: Instant) {
@@ -96,7 +98,8 @@ package struct FailureDetector: Sendable {
             self.options.ceiling)
     }
 
-    /// The nodes whose standing changed. To be called regularly, after all beats that have arrived were handed over.
+    /// Returns the nodes that have become suspected or trusted. Call it regularly, after passing in all heartbeats that
+    /// have arrived.
     ///
     /// Silence is not judged over a time in which this process itself did not run:
     /// 1. We are stopped, or starved of the processor, for 400 ms.

@@ -6,8 +6,9 @@ import Replication
 enum LeaderImpediment {
     case disk, missingState, badPages, fullLog, clock
 
-    /// Replicas tell their leader of these two, so a successor is known to be better. With the others it may have the same
-    /// problem, and each transfer delays writes.
+    /// Whether to hand over without a backoff. Replicas tell their leader about a bad disk or a missing state, so the
+    /// successor is known to be better. With the other impediments it may have the same problem, and each transfer
+    /// delays writes.
     var isUrgent: Bool {
         switch self {
         case .disk, .missingState: true
@@ -30,7 +31,8 @@ struct TransferBackoff {
         self.next = now + self.pause
     }
 
-    /// An impediment that comes and goes must not reset the pause, so that takes another pause without a transfer.
+    /// Resets the pause, but only after a further pause without a transfer. Otherwise an impediment that comes and goes
+    /// would escape the backoff.
     mutating func unimpeded(at now: Instant) { if now >= self.next + self.pause { self.pause = 0 } }
 }
 
@@ -128,7 +130,8 @@ extension LeaderEligibility {
         for id in groups { _ = self.table.transfer(id, to: self.configuration.me.node) }
     }
 
-    /// Its link to this node then only looks well, for want of traffic:
+    /// Whether the peer has lately stopped answering although its heartbeats arrived. Its link to this node may then
+    /// only look well because it carries little:
     ///
     /// 1. B's large packets are lost. A leads, so B's writes stall on the way to A, and C takes over.
     /// 2. Now they stall on the way to C, and nothing large goes to A. If A took over, leadership would alternate for ever.
@@ -136,7 +139,8 @@ extension LeaderEligibility {
         peer.stalledAt.map { self.now - $0 < Detour.longestPause } ?? false
     }
 
-    /// Those that are led from an end of a broken link, and whose first voter with a link to everyone is this node.
+    /// The groups that are led from one end of a broken link, and of whose voters this node is the first that reaches
+    /// everyone.
     private func groupsToTakeOver() -> [GroupID] {
         let me = self.configuration.me
         let reached = self.roster.peers.filter { $0.isConnected && !$0.isUnreachable }
@@ -148,7 +152,7 @@ extension LeaderEligibility {
         }
         guard !ends.contains(where: self.hasStalledLately) else { return [] }
         let missing = self.roster.peers.filter(\.isUnreachable)
-        // Taking over would only cut off another node.
+        // If another node reaches a peer that this one does not, taking over would only cut off that peer.
         guard missing.allSatisfy({ peer in reached.allSatisfy { $0.cannotReach(peer) } }) else { return [] }
         let bridges = reached.filter { peer in !reached.contains(where: peer.cannotReach) }.map(\.member)
         return self.table.groups.filter { group in

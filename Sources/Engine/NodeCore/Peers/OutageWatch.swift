@@ -17,7 +17,8 @@ struct Isolation {
 package final class OutageWatch: CorePart {
     /// With the time that detection takes, this makes about three seconds.
     private static let patienceForMajority = Nanoseconds.milliseconds(2500)
-    /// A burst of writes closes a log only until the next snapshot, and they wait for that.
+    /// How long a log must be closed to count as an outage. A burst of writes closes it only until the next snapshot,
+    /// and those writes simply wait.
     private static let patienceForLog = Nanoseconds.seconds(3)
 
     private let book: IncidentBook
@@ -101,8 +102,8 @@ package final class OutageWatch: CorePart {
         }
     }
 
-    /// Nil if the space is in service, as far as this node can tell. Empty if it lacks only a leader. The verdict and the
-    /// ledger both go by this.
+    /// The nodes for lack of which the space is out of service. Nil if it is in service as far as this node can tell,
+    /// and empty if it lacks only a leader. The health verdict and the ledger both go by this.
     func nodesLacking(at entrance: Entrance) -> [NodeID]? {
         let (leader, copy) = (entrance.servedBy?.leader, entrance.copy)
         func voters(of id: GroupID) -> [MemberID] { self.table.members(of: id).voters }

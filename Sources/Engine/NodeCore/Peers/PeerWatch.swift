@@ -2,7 +2,7 @@ import Catalog
 package import Formats
 package import Replication
 
-/// Peers: their messages, their connections, and whether they live.
+/// Watches the peers' connections, heartbeats and answers, and decides which peers to suspect.
 package final class PeerWatch: CorePart {
     private static let patienceForStrangers = Nanoseconds.seconds(1)
 
@@ -31,7 +31,7 @@ package final class PeerWatch: CorePart {
 
     // MARK: Connections
 
-    /// Before any connection: who is behind the numbers, by this node's own log and not by the cluster's seed.
+    /// Before any connection, takes each peer's incarnation from this node's own log, and not from the cluster's seed.
     func meet(_ membership: Membership) {
         for at in self.roster.peers.indices {
             let node = self.roster.peers[at].member.node
@@ -111,18 +111,18 @@ package final class PeerWatch: CorePart {
 
     // MARK: Heartbeats
 
-    /// The last beat of a process under a peer's number. The same one may be told again.
+    /// Takes the latest heartbeat of a process under a peer's number. The same heartbeat may be passed in again.
     ///
-    /// - Parameter isDatagram: not so where it came over the data connection, as the answer to a question.
+    /// - Parameter isDatagram: false if it came over the data connection, as the answer to a question.
     package func heard(_ node: NodeID, _ beat: Beat, at instant: Instant, isDatagram: Bool = true) {
         guard let at = self.roster.place(ofPeer: node) else { return }
         self.roster.peers[at].told.removeAll { $0.run == beat.run }
-        // What the core knew when it last turned: of a process that has ended since, a core that stands says for ever that it
-        // answers.
+        // The heartbeat's list of answering processes is dated by its core's last turn. Otherwise a frozen core would
+        // vouch for ever for a process that has ended since.
         let turnedAt = Instant(nanoseconds: instant.nanoseconds - min(beat.coreAge, instant.nanoseconds))
         self.roster.peers[at].told.append((beat.run, turnedAt, beat.answering))
         if self.roster.peers[at].told.count > 2 { self.roster.peers[at].told.removeFirst() }
-        // Another process than the one that is known says nothing of that one's life.
+        // A heartbeat of another process is no sign of life of the known one.
         guard self.roster.peers[at].run == 0 || self.roster.peers[at].history.last == beat.run else { return }
         // A process beats before its core has read a clock.
         if beat.wall.nanoseconds > 0 {
@@ -132,12 +132,13 @@ package final class PeerWatch: CorePart {
         self.roster.peers[at].lastGood = max(self.roster.peers[at].lastGood, instant)
         self.roster.peers[at].lastBeat = max(self.roster.peers[at].lastBeat, instant)
         if isDatagram { self.roster.peers[at].lastDatagram = max(self.roster.peers[at].lastDatagram, instant) }
-        // No longer than this process has been there: it may tell for how long it waited for the one before.
+        // The wait is capped at this process's age, because the peer may include its wait for this node's previous run.
         self.roster.peers[at].waitedForUs = min(beat.waited, instant - min(self.turn.startedAt, instant))
-        // A core that stands, in a long turn or as its machine is busy, is no core that does not hear us.
+        // A core that stands still, in a long turn or on a busy machine, is not taken for one that cannot hear this
+        // node.
         if beat.coreAge > .milliseconds(50) { self.roster.peers[at].awaited.takeOff(beat.coreAge, now: self.now) }
         self.roster.peers[at].link.note(coreAge: beat.coreAge, now: self.now)
-        // Nor is a disk slow whose process stood still with it.
+        // Likewise, time in which the whole process stood still does not count against its disk.
         let syncAge = beat.syncAge - min(beat.syncAge, beat.coreAge)
         self.roster.peers[at].syncTime.observe(age: syncAge, now: self.now)
         self.detector.heard(node, at: instant, coreAge: beat.coreAge, syncAge: syncAge, isDatagram: isDatagram)
@@ -154,7 +155,8 @@ package final class PeerWatch: CorePart {
             if isSuspected, !wasSuspected { self.suspect(node, run: self.roster.peers[at].run, .silent) }
         }
         self.missStrangers()
-        // Again, while it lasts: a late message of the leader, or one from a leader whose disk hangs, ends the suspicion.
+        // A suspicion is repeated while it lasts, because the replica drops it at any message from the leader, even a
+        // late one or one from a leader whose disk hangs.
         for peer in self.roster.peers where peer.isSuspected {
             for group in self.table.groups where group.replica.leader?.node == peer.member.node {
                 group.isDue = true
@@ -166,7 +168,7 @@ package final class PeerWatch: CorePart {
 
     // MARK: Suspicion
 
-    /// The group notes it, or the suspicion would never be taken back.
+    /// Tells the replica of a suspicion. The group remembers it, or it would never be taken back.
     private func suspect(_ node: NodeID, run: Run, in group: Group) {
         if !group.suspected.contains(where: { $0.node == node }) {
             group.suspected.append((node, run, group.replica.term))
@@ -182,7 +184,8 @@ package final class PeerWatch: CorePart {
         self.decisions.requestReview()
     }
 
-    /// The catalog can name a new run's term before this node has noticed the end of the run before.
+    /// Whether the catalog has appointed that run in the group's present term. That can happen before this node has
+    /// noticed the end of the previous run.
     private func isAppointed(_ member: MemberID, run: Run, in group: Group) -> Bool {
         let record = self.catalog.records.ofAppointed(group.id)
         return record?.term == group.replica.term && record?.primary == GroupRecord.Primary(member: member, run: run)
@@ -217,10 +220,11 @@ package final class PeerWatch: CorePart {
         }
     }
 
-    /// Who has not come since this node began is held for lost, in whatever run:
+    /// Reports peers that have not appeared since this node started as lost, in any run. Otherwise:
     ///
     /// 1. The primary A dies, and B with it. C suspects both, and has no majority.
-    /// 2. B is started again, and C leads the system group. B has never met A: were it silent, C would stay alone with its suspicion.
+    /// 2. B is started again, and C leads the system group. B has never met A and does not suspect it, so C's suspicion
+    /// never gets a majority.
     private func missStrangers() {
         guard self.now - self.turn.startedAt >= Self.patienceForStrangers else { return }
         for at in self.roster.peers.indices where self.roster.peers[at].run == 0 && !self.roster.peers[at].isMissed {
@@ -247,12 +251,13 @@ package final class PeerWatch: CorePart {
     }
 }
 
-/// A leader is who does a leader's work. One whose peers do not answer gives up; and one that waits for a peer in vain, as its
-/// heartbeats say, or that a peer waits for, is no leader to that peer, which asks the others for their votes.
+/// Judges peers by their answers as well as their heartbeats. A leader whose peers do not answer gives up. A follower
+/// that waits for its leader in vain, or whose leader says in its heartbeats that it waits in vain, stops trusting it
+/// and asks for votes. With heartbeats alone:
 ///
 /// 1. What comes to leader A is lost; what it sends arrives.
 /// 2. A's heartbeats say that it lives. No write is ever committed.
-/// 3. B and C hold A for well, and deny each other.
+/// 3. B and C take A to be well, and deny each other their votes.
 extension PeerWatch {
     /// Without a datagram for so long a connected peer is asked on the data connection, and again as often.
     private static let askWhenSilent = Nanoseconds.milliseconds(75)
@@ -282,7 +287,8 @@ extension PeerWatch {
         self.roster.roundTrip = min(longest ?? 0, self.configuration.maxRoundTrip)
     }
 
-    /// Much has moved on the connection to a peer, one way or the other, for so long. Its answer comes behind that:
+    /// Notes that much data has moved on the connection to a peer, in either direction, during `time`. The peer's
+    /// answer is queued behind that data, so the time is excused. Otherwise:
     ///
     /// 1. Leader A sends an entry of 13 MB over 100 Mbit/s. B has it after a second.
     /// 2. A's question stands behind it, and after 0.3 s A holds B for mute, and gives up leading.
@@ -297,7 +303,7 @@ extension PeerWatch {
         let patience = max(least, awaited.patience(now: self.now))
         let isMute =
             self.roster.peers[at].run != 0 && awaited.isOverdue(now: self.now) && awaited.waited(now: self.now) >= least
-        // It waits for us, as it said last. Time in which this process was frozen says nothing about the link.
+        // The peer says that it waits for this node. Time in which this process was frozen says nothing about the link.
         let isDeaf = min(self.roster.peers[at].waitedForUs, self.now - self.roster.presence.awakeSince) >= patience
         if isMute, !self.roster.peers[at].isSuspected { self.roster.peers[at].stalledAt = self.now }
         guard isMute != self.roster.peers[at].isMute || isDeaf != self.roster.peers[at].isDeaf else { return }
@@ -312,20 +318,20 @@ extension PeerWatch {
         self.effects.wantsTurn = true
     }
 
-    /// Says once that heartbeats come over the data connection alone, and once that they come as they should.
+    /// Reports once when heartbeats arrive only over the data connection, and once when datagrams arrive again.
     private func considerDatagrams(_ at: Int) {
         let lastSign = max(self.roster.peers[at].lastDatagram, self.roster.peers[at].connectedAt)
         let areLost =
             self.roster.peers[at].isConnected && !self.roster.peers[at].isSuspected
             && self.now - lastSign >= .seconds(3)
         guard areLost != self.roster.peers[at].hasLostDatagrams else { return }
-        // Of one that is gone nothing comes in either way.
+        // Only a fresh datagram ends the condition. A peer that is gone sends nothing by either way.
         guard areLost || self.now - self.roster.peers[at].lastDatagram < .seconds(1) else { return }
         self.roster.peers[at].hasLostDatagrams = areLost
         self.effects.events.append(.datagramsLost(self.roster.peers[at].member.node, areLost))
     }
 
-    /// Notes what is sent, as far as a living core answers it soon.
+    /// Starts the wait for an answer to each message of this turn that a working core answers soon.
     func awaitAnswers() {
         for (node, message) in self.effects.messages where Self.wantsAnswer(message) {
             guard let at = self.roster.place(ofPeer: node), self.roster.peers[at].run != 0 else { continue }
@@ -351,7 +357,7 @@ extension PeerWatch {
         }
     }
 
-    /// A message came: does it answer something?
+    /// Ends the wait for the peer if this message is an answer.
     func noteAnswer(_ message: PeerMessage, from at: Int) {
         self.roster.peers[at].awaited.received()
         switch message {
@@ -386,15 +392,15 @@ extension PeerWatch {
 /// 3. Node 2 notes the second one's run, and tells the others. Node 3, which is well, hears that its disk is an old copy, and
 ///    puts it aside.
 ///
-/// So at step 2 node 2 asks not itself alone. Each heartbeat says which processes answer its sender, and a newcomer waits
-/// while anyone who is heard says that another process has its number: it is refused in the handshake, and nothing of it is
-/// noted. Where the first one is gone, frozen or cut off from all, the newcomer is let in.
+/// So at step 2, node 2 does not go by its own knowledge alone. Each heartbeat lists the processes that answer its
+/// sender. While any peer vouches for another process under the newcomer's number, the newcomer is refused in the
+/// handshake, and its run is not noted. It is let in once the first process is gone, frozen or cut off from all.
 extension PeerWatch {
-    /// Whether a process may take part under its number. One that was at work, and is refused for a process that its own disk had
-    /// before it, is not told that it was replaced:
+    /// Whether a process may take part under its number. If it is already at work, and its only rivals are earlier
+    /// processes of its own disk, the answer is `unclear` and not `taken`. Otherwise:
     ///
     /// 1. Node 1 is started again, noted by node 2, and then out of touch for a second.
-    /// 2. Node 3 stood still meanwhile, and says in its heartbeats that the process answers that node 1 was before.
+    /// 2. Node 3 stood still meanwhile, and its heartbeats still vouch for node 1's previous process.
     /// 3. Both refuse node 1, which would end.
     package func numberUse(_ member: MemberID, _ history: RunHistory) -> NumberUse {
         let run = history.last
@@ -408,11 +414,11 @@ extension PeerWatch {
             self.roster.peers[at].rivalSeenAt = self.now
             return .taken
         }
-        // One that nothing is known of could be a second one; those who know are heard within a few beats.
+        // An unknown process could be a second one, so it waits a few heartbeats for peers that know of a first.
         return self.proof.runMemory.runs[member]?.marks == [run] || self.hasHeardAround(member.node) ? .free : .unclear
     }
 
-    /// Tokens of the processes under a number of which others say that they answer.
+    /// The tokens of the processes under this number that other peers vouch for.
     private func vouchedFor(_ node: NodeID) -> [UInt64] {
         self.roster.peers.filter { $0.member.node != node && ($0.run == 0 || $0.isThere(now: self.now)) }
             .flatMap(\.told).filter { self.now - $0.at < Self.freshness }
@@ -442,11 +448,12 @@ extension PeerWatch {
         return beat
     }
 
-    /// A peer refuses this process, as another one has its number. A newcomer waits. One that was at work was frozen or cut off,
-    /// and replaced meanwhile, when a majority says so. Else it is the peers who hold an earlier process of this disk for there:
+    /// A peer has refused this process because another one has its number. A newcomer simply waits. A process that was
+    /// at work ends only if it was frozen or cut off, and a majority refuses it. Without such an absence, the peers may
+    /// merely believe that an earlier process of this disk is still there:
     ///
     /// 1. Node 1 stands still. Node 3 is started again, and is at work with node 2.
-    /// 2. Node 1 wakes, and says in its heartbeats that the process answers that node 3 was before.
+    /// 2. Node 1 wakes, and its heartbeats still vouch for node 3's previous process.
     /// 3. Node 2 is started again, and hears that. Both refuse node 3.
     package func numberTaken(by node: NodeID) {
         guard let at = self.roster.peers.firstIndex(where: { $0.member.node == node }) else { return }

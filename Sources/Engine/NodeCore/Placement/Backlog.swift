@@ -10,18 +10,19 @@ struct Bookmark {
     var heard: LogPosition
 }
 
-/// What the last entries had to say, beside what sessions keep. Each copy of a placed space has it, as any may lead next:
+/// The notices of the latest entries, which sessions do not keep. Every copy of a placed space has them, because any
+/// copy may lead next:
 ///
 /// 1. Node 4 keeps no copy, and a client of its listens to a channel. Node 1 leads, commits a message, and dies.
-/// 2. Node 2 has applied the message before node 4 comes to visit it. The client is to hear it all the same, once.
+/// 2. Node 2 has applied the message before node 4 visits it. The client must still get the message, exactly once.
 ///
-/// No part of the state.
+/// The backlog is not part of the replicated state.
 struct Backlog {
     private struct Notice {
         var position: LogPosition
         var given: Instant
         var bytes: [UInt8]
-        /// Whose command has caused it, if its node may be told.
+        /// The node whose command caused the notice, if the entry's version lets that node be told.
         var origin: NodeID?
         /// How far each stream was applied.
         var streams: [(node: NodeID, run: Run, lastSequence: UInt64)]
@@ -29,7 +30,8 @@ struct Backlog {
         var memoryBytes: Int { self.bytes.count + 256 }
     }
 
-    /// Enough for a fail-over. A guest that is away for longer ends its listeners' connections.
+    /// This size and `maxAge` are enough for a failover. A guest that is away for longer ends its listeners'
+    /// connections.
     private static let maxBytes = 4 << 20
     private static let maxAge = Nanoseconds.seconds(5)
     private static let maxEndings = 4
@@ -37,10 +39,10 @@ struct Backlog {
     private var notices: Deque<Notice> = []
     private var bytes = 0
     private var endings: Deque<(position: LogPosition, sessions: SessionTable)> = []
-    /// Of all later entries the notices are here.
+    /// The notices of all entries after this index are still here.
     private var forgotten: LogIndex
 
-    /// - Parameter index: of the state that entries are applied to from now on.
+    /// - Parameter index: the applied index of the state with which the backlog begins.
     init(after index: LogIndex = 0) { self.forgotten = index }
 
     mutating func note(
@@ -68,8 +70,11 @@ struct Backlog {
         }
     }
 
-    /// All that has come since the bookmark, which moves on to `end`. O(what has come, and the replies that the session keeps).
-    /// - Parameter isWatching: the node's clients wait for something. Those that listen have written so, and it has a session.
+    /// Reports all that has happened since the bookmark, and moves the bookmark to `end`. O(that, and the replies that
+    /// the session keeps).
+    ///
+    /// - Parameter isWatching: the node's clients wait for something, so it gets notices even without a session.
+    ///   Clients that listen have written to subscribe, so their node has a session.
     func report(since mark: inout Bookmark, to end: LogPosition, _ sessions: SessionTable, isWatching: Bool) -> Report {
         var report = Report(end: end)
         for ending in self.endings where ending.position > mark.heard {

@@ -3,8 +3,8 @@ import Formats
 import PageStore
 import Replication
 
-/// This node's copies of spaces that were started empty while it was away. Each is all that is left of its data, so it is
-/// written to `quarantine/` before it is let go of. A crash before that begins anew.
+/// This node's copies of spaces that were started empty while it was away. Each may be all that is left of its data, so
+/// it is written to `quarantine/` before it is deleted. After a crash, the writing begins again.
 struct GivenUpCopies {
     private enum Stage: Equatable {
         case writing

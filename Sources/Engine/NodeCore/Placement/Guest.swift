@@ -6,13 +6,13 @@ import Replication
 /// A space as a node serves it that keeps no copy, or whose copy does not count yet: an origin without a state.
 final class Guest: Entrance {
     var placement: SpacePlacement
-    /// The latest term that anybody has said it leads, and who did.
+    /// The latest term that any node has claimed to lead.
     var term: Term = 0
-    /// The same while it is visited, or is about to be.
+    /// The leader of `term`, while this guest visits it or is about to.
     var host: NodeID?
-    /// With `host`. Requests go there (`servedBy`) once its first report has come.
+    /// The channel to `host`. Requests go there (`servedBy`) only once the host's first report has come.
     var channel: VisitChannel?
-    /// Of the last leader that has served.
+    /// The term of the last leader that has served this guest.
     var servedTerm: Term = 0
     /// Up to here all that concerns this node has been heard.
     var heard = LogPosition()
@@ -32,7 +32,7 @@ final class Guest: Entrance {
         super.init(id: id, machine: machine, origin: origin)
     }
 
-    /// Somebody here waits for the host.
+    /// Whether the guest lacks a serving host, or some client waits for it.
     var isWaiting: Bool {
         self.servedBy == nil || !self.origin.isEmpty || self.reads.count > 0 || !self.watched.isEmpty
     }

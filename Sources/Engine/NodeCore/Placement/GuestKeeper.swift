@@ -4,8 +4,11 @@ import Formats
 import PageStore
 package import Replication
 
-/// A guest's commands go to the leader in a stream of its own, as everybody's do, so they take effect once and in order whoever dies.
-/// What it cannot do is apply them: it *visits* the leader, who sends it replies and notices, and answers its reads.
+/// Serves spaces of which this node has no copy that could answer.
+///
+/// A guest sends its commands to the leader in a stream like any other node, so they take effect once and in order
+/// through any failure. It cannot apply them, so it *visits* the leader, which sends it replies and notices, and
+/// answers its reads.
 ///
 /// A visit holds nothing that the next one could not find again, at any copy: replies are in the session until the guest has had
 /// them, notices in the `Backlog`, and reads may always be asked again. So whatever goes wrong, the visit ends and another begins.
@@ -40,7 +43,7 @@ package final class GuestKeeper: CorePart {
             self.desk.expireRequests(of: guest)
             self.disks.superviseCopies(of: guest)
             if self.givenUpCopies.isRetryDue(guest.id, now: self.now) { self.table.reviewCopies() }
-            // Its successor says so when it leads, but that word may be lost.
+            // Leave a host that is in doubt without waiting for its successor's announcement, which may be lost.
             if let host = guest.host, self.roster.peers.contains(where: { $0.member.node == host && $0.isInDoubt }) {
                 self.endVisit(of: guest)
             }
@@ -67,7 +70,8 @@ package final class GuestKeeper: CorePart {
         while let host = guest.host, let message = guest.channel?.nextMessage() {
             self.roster.send(message, of: guest.id, to: host)
         }
-        // A pop that overtook the word of what its client waits for would find nothing, and nobody would wake it.
+        // Commands wait until the channel has sent all. A blocking pop that overtook the message about what its client
+        // waits for would find nothing, and nobody would wake it.
         guest.origin.seal(now: self.now)
         return guest.channel?.unsentBytes ?? 0 == 0
     }
@@ -114,7 +118,7 @@ package final class GuestKeeper: CorePart {
         guest.isDue = true
     }
 
-    /// What was on the connection to a node is lost.
+    /// Ends all visits to and from a node, because what was on the connection to it is lost.
     func endVisits(with node: NodeID) {
         for guest in self.table.guests {
             if guest.host == node { self.endVisit(of: guest) }
@@ -209,7 +213,8 @@ package final class GuestKeeper: CorePart {
             guest.standIn?.summary = report.summary
             guest.size = report.size
             self.take(report, at: guest)
-            // Nobody has looked meanwhile at what clients wait for.
+            // After a gap between visits, or skipped notices, the servers must look again at what their clients wait
+            // for.
             if guest.servedBy == nil || report.hasSkipped {
                 self.effects.events.append(.stateReplaced(guest.id, hasSkipped: report.hasSkipped))
             }
@@ -223,11 +228,12 @@ package final class GuestKeeper: CorePart {
         }
     }
 
-    /// Does for this node's clients what applying the stretch would have done.
+    /// Does for this node's clients what applying the reported entries would have done.
     private func take(_ report: Report, at guest: Guest) {
         if self.mayHaveGoneBack(guest, by: report) { self.desk.noteRollback(at: guest) }
         guest.heard = report.end
-        // The ending of a later stream than this node's shows that one before it is missing: `takeUpStream` sees to that.
+        // An ending of a later stream than this node's shows that an earlier ending was missed. `takeUpStream` handles
+        // that.
         for ending in report.endings where ending.stream.run <= guest.origin.run {
             self.deliver(ending.stream, through: .max, at: guest)
             let isOwn = ending.stream.run == guest.origin.run
@@ -250,7 +256,8 @@ package final class GuestKeeper: CorePart {
         self.deliver(report.stream, through: .max, at: guest)
     }
 
-    /// A guest has no log to compare, so each change of leader counts that can lose entries.
+    /// Whether entries that this node has heard of may be lost. A guest has no log to compare, so every change of
+    /// leader that can lose entries counts.
     private func mayHaveGoneBack(_ guest: Guest, by report: Report) -> Bool {
         guard guest.heard.index > 0, report.end.term != guest.heard.term else { return false }
         return report.end.term.era != guest.heard.term.era || !report.endings.isEmpty
@@ -271,9 +278,10 @@ package final class GuestKeeper: CorePart {
         }
     }
 
-    /// Says that this node is ready for a copy, where one is wanted here. By way of the group's leader, and so behind all that an
-    /// earlier copy has said to it: a late "I have the log up to 100" is never taken for the word of the new, empty one.
-    /// - Returns: whether it did.
+    /// Says that this node is ready for a copy, if one is wanted here, and returns whether it did.
+    ///
+    /// The offer goes through the group's leader, and so arrives after everything that an earlier copy has sent there.
+    /// Otherwise a late "I have the log up to 100" could be taken for an acknowledgement by the new, empty copy.
     private func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
         let me = self.configuration.me.node
         guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.table.followed.isCurrent,
@@ -284,7 +292,8 @@ package final class GuestKeeper: CorePart {
         return true
     }
 
-    /// Whether each later start reads a catalog in which the space is placed. If not, it asks for a snapshot of one:
+    /// Whether every later start will read a catalog in which the space is placed. If not, this asks for a snapshot of
+    /// the catalog. Without that:
     ///
     /// 1. A space on all nodes is placed. Node 4 deletes its copy, and is later given a new, empty one.
     /// 2. It restarts with an older catalog, opens that copy without a floor, and votes for a log that lacks what it once had.
@@ -294,14 +303,15 @@ package final class GuestKeeper: CorePart {
         return false
     }
 
-    /// Whether this node's copy is the one to do it.
+    /// Whether this node's own copy should answer its clients, instead of a guest.
     private func servesItself(_ group: Group) -> Bool {
         let me = self.configuration.me
         guard let placement = group.placement, !group.isLeader else { return true }
         return placement.wants(me.node) && placement.members.voters.contains(me) && group.isSound
     }
 
-    /// - Returns: false while the copy has applied less than the guest has heard of.
+    /// Moves the guest's clients to the local copy. Returns false while the copy has applied less than the guest has
+    /// heard of, because the clients would see the state go back.
     private func takeOver(from guest: Guest, _ group: Group) -> Bool {
         guard let host = group.host, group.hasState, !group.isMidEntry, group.appliedPosition >= guest.heard else {
             return false
@@ -319,7 +329,8 @@ package final class GuestKeeper: CorePart {
         return true
     }
 
-    /// At the end of a group's part in a turn. A copy that is to go gives its clients to a guest while it is still sent the log.
+    /// Moves the clients of a copy that is to go to a guest, while the copy still receives the log. It is called at the
+    /// end of the group's turn.
     func considerGuest(of group: Group, _ host: Host) {
         guard !host.isBesideGuest else { return _ = self.table.guest(group.id) }
         group.drainingSince = group.isDraining ? group.drainingSince ?? self.now : nil
@@ -335,7 +346,7 @@ package final class GuestKeeper: CorePart {
         guest.heard = group.position(of: max(group.noticedIndex, group.appliedIndex))
         guest.term = guest.heard.term
         group.host?.isBesideGuest = true
-        // Of an entry that is applied in part nobody knows which notices were given.
+        // If an entry is partly applied, it is unknown which of its notices were given, so they count as skipped.
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: group.isMidEntry))
     }
 
@@ -383,7 +394,8 @@ extension GuestKeeper {
         self.sqlSessions[group.id] != nil && self.now - (group.drainingSince ?? self.now) < Self.patienceWithSQLSessions
     }
 
-    /// Tells all peers, because the system group's leader changes the members of some groups. Returns whether it did.
+    /// Announces that a database's copy has no sessions left, and returns whether it did. All peers are told, because
+    /// for some groups it is the system group's leader that changes the members.
     private func offerToLeave(_ guest: Guest) -> Bool {
         guard guest.paged != nil, self.table.groups[guest.id]?.isLeaving == true else { return false }
         for node in self.roster.peerNodes {

@@ -3,15 +3,15 @@ import Formats
 import PageStore
 import Replication
 
-/// What a copy of a placed space has for nodes without one.
+/// The part of a placed space's copy that serves nodes without one.
 final class Host {
     var backlog = Backlog()
-    /// While it takes guests: its term as leader, and the state that they are answered from.
+    /// While the copy takes guests: its term as the leader, and the version of the state that answers them.
     var reception: (term: Term, stateVersion: UInt64)?
     var visitors: [Visitor] = []
-    /// This node's own clients are a `Guest`'s so far.
+    /// This node's own clients are still served by a `Guest`.
     var isBesideGuest = true
-    /// Of this node's stream into the system group: the last word about the placement.
+    /// The sequence of the latest report about the placement, in this node's stream into the system group.
     var lastWord: UInt64 = 0
 }
 
@@ -19,11 +19,11 @@ final class Host {
 final class Visitor {
     var channel: VisitChannel
     var bookmark: Bookmark
-    /// Of the last report that was sent.
+    /// What the last report to the guest said, and when it was sent.
     var told: (run: Run, end: LogPosition, summaryVersion: UInt64, at: Instant)?
     let state: (any HostedState)?
     var watched: Set<[UInt8]> = []
-    /// It gets what is on its way, and nothing more: it has to come again.
+    /// The guest still gets what is queued for it. Its visit then ends, and it has to begin another.
     var isDismissed = false
 
     init(number: UInt64, _ bookmark: Bookmark, state: (any HostedState)?) {
@@ -38,16 +38,18 @@ final class Visitor {
     var isBehind: Bool { self.channel.unsentBytes > 16 << 20 }
 }
 
-/// The leader of a placed space answers nodes that keep no copy (`GuestKeeper`). Their commands come as everybody's do; it tells
-/// each what it would have learnt by applying the log, and carries out their reads among its own.
+/// Lets the leader of a placed space answer nodes that keep no copy (`GuestKeeper`). Their commands arrive like any
+/// others. The leader tells each guest what it would have learned by applying the log, and runs the guest's reads among
+/// its own.
 final class Reception: CorePart {
-    /// How old a guest's figures of the space may be where nothing concerns it.
+    /// How old a guest's figures about the space may get while no entry concerns that guest.
     private static let reportInterval = Nanoseconds.milliseconds(100)
 
-    /// At the end of a group's part in a turn.
+    /// Reports to the visitors, at the end of the group's turn.
     func attendVisitors(of group: Group, _ host: Host) {
         let applied = group.appliedPosition
-        // From the first entry of its own term on its state has all that anybody was ever told.
+        // A leader takes guests only once it has applied an entry of its own term. Only then does its state have
+        // everything that earlier leaders have reported.
         let isOpen = group.isLeader && group.hasState && !host.isBesideGuest && applied.term == group.replica.term
         if let reception = host.reception, !isOpen || reception != (applied.term, group.stateVersion) {
             host.reception = nil
@@ -119,8 +121,8 @@ final class Reception: CorePart {
         }
     }
 
-    /// A guest's read is done. Others' reads stand behind those of a guest that is behind: it asks the rest again when it has
-    /// taken these.
+    /// Sends the answer to a guest's read. A guest that is behind is dismissed, because other clients' reads are queued
+    /// behind its own. It asks for the rest again once it has taken these answers.
     func answer(_ visitor: Visitor, ticket: UInt64, with reply: [UInt8]?, notices: inout [[UInt8]]) {
         visitor.channel.send(.answer(ticket: ticket, notices: notices, reply: reply))
         notices.removeAll(keepingCapacity: true)

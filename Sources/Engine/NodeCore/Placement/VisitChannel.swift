@@ -4,13 +4,14 @@ import Formats
 /// One end of a visit: frames of any size, in order, over a connection that others share and that may lose messages. Nothing is sent
 /// again: where something is missing the visit ends, and the next one begins with what the guest has.
 struct VisitChannel {
-    /// Of one message, and of all that the other end has not counted yet: entries and votes do not wait behind a reply of 64 MiB.
+    /// The size of one message, and of all that the other end has not acknowledged yet. Both are small, so that entries
+    /// and votes do not wait behind a reply of 64 MiB.
     private static let pieceBytes = 256 << 10
     private static let windowBytes: UInt64 = 4 << 20
 
     let number: UInt64
     private var outgoing: [UInt8] = []
-    /// Of `outgoing`, what is sent.
+    /// How many bytes of `outgoing` have been sent.
     private var start = 0
     private var (sent, acknowledged): (UInt64, UInt64) = (0, 0)
     private var incoming: [UInt8] = []
@@ -47,7 +48,7 @@ struct VisitChannel {
         return message
     }
 
-    /// - Returns: the frames that are whole now; nil where bytes before these are missing, or they are none.
+    /// - Returns: the frames that are complete now, or nil if earlier bytes are missing or a frame is malformed.
     mutating func receive(_ bytes: [UInt8], at offset: UInt64, acknowledging count: UInt64) -> [VisitFrame]? {
         guard offset == self.received, count <= self.sent else { return nil }
         self.acknowledged = max(self.acknowledged, count)

@@ -6,9 +6,10 @@ import Replication
 enum VisitFrame: Equatable {
     /// The guest's reads, to be answered in their order.
     case reads(ticket: UInt64, [[UInt8]])
-    /// The guest's clients begin to wait for these, and end for those (`HostedState`).
+    /// The subjects for which the guest's clients have begun and have ceased to wait (`HostedState`).
     case watch(begun: [[UInt8]], ended: [[UInt8]])
-    /// To the next read under the ticket. No reply: it needs a time that no disk takes down.
+    /// The answer to the next read with this ticket. `reply` is nil if the read needs a later time that cannot be
+    /// logged.
     case answer(ticket: UInt64, notices: [[UInt8]], reply: [UInt8]?)
     case report(Report)
 }
@@ -17,10 +18,10 @@ enum VisitFrame: Equatable {
 struct Report: Equatable {
     /// The node's session.
     struct Stream: Equatable {
-        /// 0: it has none.
+        /// The session's run, or 0 if the node has no session.
         var run: Run = 0
         var lastSequence: UInt64 = 0
-        /// Those that the node has not had, up to that of `lastSequence`.
+        /// The replies that the node has not had, ending with that of `lastSequence`.
         var replies: [[UInt8]] = []
     }
 
@@ -31,9 +32,11 @@ struct Report: Equatable {
     }
 
     struct Notice: Equatable {
-        /// The node's last command before it: a subscriber hears what is published after its SUBSCRIBE, and nothing earlier.
+        /// The node's last command before the notice. A subscriber must hear what is published after its SUBSCRIBE, and
+        /// nothing earlier.
         var after: UInt64
-        /// The node's command that follows `after` has caused it. From `Feature.redis74` on, as the top bit of that number.
+        /// Whether the node's command after `after` caused the notice. From `Feature.redis74` on, this is sent as the
+        /// top bit of `after`.
         var isOfNextCommand = false
         var bytes: [UInt8]
     }
@@ -43,16 +46,16 @@ struct Report: Equatable {
     var endings: [Ending] = []
     var stream = Stream()
     var notices: [Notice] = []
-    /// Notices of its beginning are kept no longer.
+    /// The notices of the stretch's beginning are no longer kept.
     var hasSkipped = false
-    /// Of the state at its end.
+    /// The state's summary at the stretch's end.
     var summary: [UInt8] = []
     var size = StateSize()
 }
 
 /// How much a space holds.
 package struct StateSize: Equatable, Sendable {
-    /// Of a cache.
+    /// The number of keys, if the space is a cache.
     package var keys = 0
     package var bytes = 0
 }

@@ -31,7 +31,7 @@ package struct DiskHealth: Sendable, Equatable {
         }
     }
 
-    /// Nil: it is well.
+    /// Nil while the disk is well.
     package private(set) var fault: Fault?
     /// Terms and votes still become durable: the disk is full, and the reserve is not used up.
     package private(set) var canPromise = false

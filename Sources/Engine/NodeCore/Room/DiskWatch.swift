@@ -5,14 +5,14 @@ package import Replication
 
 /// Whether disks take writes: the health, speed and room of this one, and the levels of its peers.
 ///
-/// A sick disk of this node's own. The node stays up: it hands over what it leads, which needs no write, does not stand
-/// again until it is well, follows in memory, serves reads and forwards its clients' writes. What it cannot make durable
-/// it does not acknowledge; what it takes in meanwhile is bounded, and its leader waits then.
+/// A node whose own disk is sick stays up. It hands over the groups that it leads, which needs no write, and does not
+/// stand again until the disk is well. It follows in memory, serves reads and forwards its clients' writes. It
+/// acknowledges nothing that it cannot make durable, and accepts only a bounded amount of entries meanwhile.
 ///
-/// The journal keeps what waits and tries again by itself. So when it is well again nothing is to be repaired here: what
-/// was written in memory becomes durable in the same order, and what rested on it leaves then.
+/// The journal keeps the waiting writes and retries by itself, so nothing needs repair when the disk is well again.
+/// Those writes become durable in their order, and the messages that waited for them leave then.
 package final class DiskWatch: CorePart {
-    /// How often a leader that refuses writes says so, and how long it is believed.
+    /// How often a leader that refuses writes says so. Each announcement is believed for three times as long.
     static let announcement = Nanoseconds.milliseconds(500)
 
     private let journal: JournalBatcher
@@ -58,8 +58,8 @@ package final class DiskWatch: CorePart {
         return true
     }
 
-    /// Acknowledgements of appends, and denials of entries, are not kept for a disk that is sick, or they would pile up for as long as it is: the
-    /// leader asks again.
+    /// Whether a message may wait for the journal. Acknowledgements of appends and denials of entries are dropped while
+    /// the disk is sick, because they would pile up without limit. The leader asks again.
     func isWorthKeeping(_ message: Message) -> Bool {
         switch message.body {
         case .appendReply, .entries: self.disk.isWell
@@ -97,16 +97,16 @@ package final class DiskWatch: CorePart {
         self.effects.events.append(.diskSlow(!wasSlow))
     }
 
-    /// Another node would do better.
+    /// Whether this disk is slow and no peer's is, so that another node would do better.
     package var hasOnlySlowDisk: Bool {
         self.slowDisk.isSlow && !self.roster.peers.contains { $0.disk?.isSlow == true }
     }
 
     // MARK: No disk takes writes
 
-    /// A full disk is often one of several: where each node has all the data they become full together. Then nobody would do
-    /// better than who leads; reads go on, and writes are refused at once, at every node, with the reason. Those that were under way
-    /// are finished, as far as the journal's reserve reaches.
+    /// Whether the group's leader has found too few disks that take writes. Nodes that all hold the same data fill up
+    /// together, so another leader would do no better. Reads go on, and every node refuses writes at once, with the
+    /// reason. Writes under way are finished as far as the journal's reserve reaches.
     func lacksDisks(_ group: Entrance) -> Bool { group.bound.lacksDisksUntil.map { self.now < $0 } ?? false }
 
     func superviseDisks(of group: Group) {
@@ -120,7 +120,7 @@ package final class DiskWatch: CorePart {
             return
         }
         if group.bound.lacksDisksSince == nil { group.bound.lacksDisksSince = self.now }
-        // Where each of a set has to have a write, one that cannot is taken out of it first.
+        // Under an in-sync set, the leader first gets a second to dismiss the member that cannot write.
         let patience: Nanoseconds = group.replica.strategy == .consensus ? 0 : .seconds(1)
         guard self.now - group.bound.lacksDisksSince! >= patience else { return }
         group.bound.lacksDisksUntil = self.now + 3 * Self.announcement
@@ -138,7 +138,8 @@ package final class DiskWatch: CorePart {
             hasFailed: !self.disk.isWell)
     }
 
-    /// Of a node that has not told it, as one of an earlier release does not, its last report to the catalog counts.
+    /// The level of a node's disk. If the node has not sent one, as those of earlier releases do not, its last report
+    /// to the catalog is used.
     package func diskLevel(of node: NodeID) -> DiskLevel {
         guard node != self.configuration.me.node else { return self.ownDiskLevel }
         if let at = self.roster.place(ofPeer: node), let level = self.roster.peers[at].disk { return level }
@@ -176,7 +177,8 @@ package final class DiskWatch: CorePart {
             entrance.shortage.notice(now: self.now)
             throw .disksFull
         }
-        // A rewrite, such as VACUUM, is in the log and then beside the old pages. Few disks need it counted.
+        // A rewrite, such as VACUUM, takes room twice: in the log, and then beside the old pages. Its bytes are counted
+        // only if the disks could not take a rewrite of the whole database.
         guard self.lacksRoom(in: entrance, for: .compaction, bytes: 2 * paged.size + paged.checkpointBytes) else {
             return
         }
@@ -274,10 +276,11 @@ package final class DiskWatch: CorePart {
     }
 }
 
-/// A space in which too few copies are there takes no writes, and says so at once; reads go on. Known at each node for itself, from
-/// whom it reaches. One that reaches no majority is cut off: that is another matter, and no reason to refuse.
+/// A space with too few copies present refuses writes at once, and goes on serving reads. Each node judges that by the
+/// peers that it reaches. A node that reaches no majority does not refuse on this ground, because it may itself be the
+/// one that is cut off.
 extension DiskWatch {
-    /// A node that was killed is often back in no time.
+    /// How long copies must be missing before writes are refused. A node that was killed is often back at once.
     private static let patienceForCopies = Nanoseconds.seconds(1)
 
     func superviseCopies(of group: Entrance) {

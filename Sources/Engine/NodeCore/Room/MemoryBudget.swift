@@ -43,7 +43,7 @@ struct MemoryBudget {
             ceiling: MemoryLevel.ceiling(evictable: evictable, other: self.pinned + self.changed.bytes, limit: limit),
             unpinned: max(0, limit - self.pinned))
         self.toldLevel = self.level.rounded(for: limit)
-        // Otherwise all nodes hold the same spaces, and each goes by its own count.
+        // Without placed spaces, all nodes hold the same spaces, and each goes by its own count.
         if !hasPlacedSpaces { self.toldLevel.unpinned = MemoryLevel.unlimited }
         self.isFull = hasPlacedSpaces && self.pinned >= limit
     }
@@ -57,10 +57,13 @@ struct MemoryBudget {
     /// The total, with this group's state as it is now.
     func states(with group: Group) -> Int { self.states - group.countedMemory + group.machine.usedMemory }
 
-    /// The logs of all spaces have one limit, and each has as much of it as it has of their bytes: so each is at three quarters of its
-    /// own when all are at three quarters of the node's. One that is short beside the longest has up to a quarter more, so that who
-    /// fills the logs waits first. And each has a floor, all together a quarter of the limit, so that a log that cannot be shortened
-    /// stops no other. The system's log has a limit of its own.
+    /// The group's share of the limit that the logs of all spaces have together. The system group's log has its own
+    /// limit.
+    ///
+    /// Shares are proportional to the logs' sizes, so each log is at three quarters of its share when all together are
+    /// at three quarters of the limit. A log that is short beside the longest gets up to a quarter more, so that the
+    /// space that fills the logs waits first. Each log also has a floor, and the floors add up to a quarter of the
+    /// limit, so that a log that cannot be shortened stops no other.
     func maxLogBytes(of group: Group, spaces: Int) -> Int {
         let limit = group.replica.configuration.maxLogBytes
         let own = group.replica.logBytes

@@ -43,7 +43,8 @@ package final class MemoryKeeper: CorePart {
             throw .outOfMemory
         }
         guard growth <= self.share(of: entrance, pinned: use.pinned) - use.pinned else { throw .outOfMemory }
-        // There is room once caches have evicted, or databases have written their pages.
+        // The refusal is `busy`, so the write may wait: there is room once caches have evicted, or databases have
+        // written their pages.
         if use.policy == .noEviction, let group = entrance.copy,
             self.budget.states - group.countedMemory + use.used > self.memoryLimit
         {
@@ -70,7 +71,8 @@ package final class MemoryKeeper: CorePart {
         return MemoryLevel.share(of: available)
     }
 
-    /// Only these limit a space. A spare, a drained node or a copy that is being made has to take what the others hold.
+    /// Whether the peer's memory limits the space. A spare, a drained node or a copy that is being made does not, and
+    /// has to take what the voters hold.
     private func isConnectedVoter(_ peer: Int, of entrance: Entrance) -> Bool {
         let node = self.roster.peers[peer].member.node
         return self.isConnectedCopy(peer, of: entrance)
@@ -91,12 +93,12 @@ package final class MemoryKeeper: CorePart {
         return largest + largest / 64 >= MemoryLevel.share(of: self.memoryLimit - self.budget.pinned + largest)
     }
 
-    /// What `max-memory` is compared with, the group's state being the one that changes.
+    /// The bytes that are compared with `max-memory`: this group's present size, and the others' as of the last tick.
     package func usedMemory(with id: GroupID) -> Int {
         self.table.wake(id).map({ self.budget.states(with: $0) }) ?? self.budget.states
     }
 
-    /// By the copy that answers here, or by the leader's last report.
+    /// The space's use of memory, from the copy that answers here, or else from the leader's last report.
     package func memoryUse(of id: GroupID) -> MemoryUse? {
         guard let guest = self.table.guests[id] else { return self.table.groups[id]?.memoryUse }
         var use = guest.memoryUse
@@ -134,7 +136,8 @@ package final class MemoryKeeper: CorePart {
         if self.budget.isFull != wasFull {
             for peer in self.roster.peers { self.roster.send(.isFull(!wasFull), of: .system, to: peer.member.node) }
         }
-        // It is repeated, because a message can be lost. This node's other spaces would wait for an eviction that never comes.
+        // The level is repeated, because a message can be lost. This node's other spaces would then wait for an
+        // eviction that never comes.
         guard self.budget.toldLevel != told || told != MemoryLevel() && self.turn.ticks % 64 == 0 else { return }
         for at in self.roster.peers.indices { self.tellMemoryLevel(to: at) }
         if self.budget.toldLevel.ceiling < told.ceiling { self.wakeEvictingLeaders() }
@@ -183,7 +186,8 @@ package final class MemoryKeeper: CorePart {
         self.budget.maxLogBytes(of: group, spaces: self.table.groups.count - 1)
     }
 
-    /// From then on a space whose log grows is looked after at each tick.
+    /// Whether the logs take a quarter of their limit. From then on, a space whose log grows is looked at in every
+    /// tick.
     var areLogsLong: Bool { self.budget.logs >= self.configuration.maxLogBytes / 4 }
 
     func hasRoomForOldPeers(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
@@ -239,7 +243,7 @@ extension MemoryKeeper {
         return WriteRoom(bytes: room, stateLimit: min(evictingLimit, unchecked.stateLimit))
     }
 
-    /// The lowest among the connected voters.
+    /// The lowest ceiling of this node and the space's connected voters.
     private func ceiling(of group: Group) -> Int {
         var ceiling = self.budget.level.ceiling
         for at in self.roster.peers.indices
@@ -277,7 +281,8 @@ extension MemoryKeeper {
 
     // MARK: Hints
 
-    /// They are dropped for a peer that is slow to answer, since they only improve the choice of victims.
+    /// Sends the cache's hints to the other copies. A peer that is slow to answer gets none, since hints only improve
+    /// the choice of victims.
     private func sendHints(of group: Group) {
         guard let hints = group.evicting?.takeHints(), !hints.isEmpty else { return }
         for at in self.roster.peers.indices

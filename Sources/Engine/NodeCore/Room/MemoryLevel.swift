@@ -1,5 +1,5 @@
-/// What a node allows the spaces that it holds, in bytes. Peers are told this level, never an amount to free: three replicas that
-/// each ask for 100 MB would lose 300.
+/// What a node allows the spaces that it holds, in bytes. Peers are told this level, and never an amount to free: if
+/// three replicas each asked for 100 MB, the leader would evict 300.
 struct MemoryLevel: Equatable {
     /// Stands for no limit, and leaves room for arithmetic.
     static let unlimited = 1 << 56

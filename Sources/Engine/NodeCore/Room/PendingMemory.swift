@@ -8,7 +8,7 @@ struct PendingMemory {
     private var entries: Deque<(index: LogIndex, bytes: Int)> = []
     /// What the writes are expected to add.
     private(set) var writes = 0
-    /// `credit`: the room that writes behind this entry may count on.
+    /// The eviction that is not applied yet. `credit` is the room that writes behind it may count on.
     var eviction: (index: LogIndex, credit: Int)?
     /// The space's size when victims were last chosen.
     var sizeAtEviction = 0
@@ -30,14 +30,14 @@ struct PendingMemory {
 
 /// What the leader may put into its next entry.
 struct WriteRoom {
-    /// For the blocks' `expectedMemory`. The first block goes in regardless.
+    /// The limit for the blocks' `expectedMemory`. The first block goes in regardless.
     var bytes = Int.max
     /// See `Call.stateLimit`.
     var stateLimit: Int
 }
 
 extension OriginBlock {
-    /// An estimate, with headers and size classes.
+    /// An estimate of the memory that the commands add, allowing for headers and size classes.
     var expectedMemory: Int { Self.memory(bytes: self.commands.count, commands: Int(self.count)) }
 
     /// The same, for only those commands that are known to add data. O(commands).

@@ -8,15 +8,17 @@ package struct SlowDiskWatch {
     private static let longSync: Nanoseconds = .milliseconds(250)
     private static let probeAfter: Nanoseconds = .milliseconds(150)
     private static let ratio: UInt64 = 5
-    /// Of syncs that the probe has outrun, at most a second apart. One alone is never enough.
+    /// The disk counts as slow once syncs that the probe has outrun add up to this. They must be at most a second
+    /// apart, and a single one is never enough.
     private static let evidence: Nanoseconds = .seconds(3)
-    /// Without a long sync.
+    /// The disk counts as well again after this long without a long sync.
     private static let recovery: Nanoseconds = .seconds(5)
-    /// A batch has so long for each byte, which is 50 MB a second: a node that writes more than its peers is not slow.
+    /// Extra time for each byte of a batch, which is 50 MB a second, so that a node that writes more than its peers
+    /// does not count as slow.
     private static let timePerByte: Nanoseconds = 20
 
     package private(set) var isSlow: Bool = false
-    /// Of the sync under way: its age, and how long a probe took meanwhile.
+    /// The age of the sync under way, and how long a probe has taken meanwhile.
     private var sync: (age: Nanoseconds, probe: Nanoseconds?) = (0, nil)
     private var probe: (sequence: UInt64, since: Instant)?
     private var nextProbe: Instant = Instant(nanoseconds: 0)
@@ -25,7 +27,7 @@ package struct SlowDiskWatch {
 
     package init() {}
 
-    /// For how long it had been slow when that was found.
+    /// For how long the disk had been slow when that was detected.
     package var window: Nanoseconds { self.outrun.time }
 
     package mutating func observe(syncAge: Nanoseconds) { self.sync.age = max(self.sync.age, syncAge) }
@@ -38,7 +40,7 @@ package struct SlowDiskWatch {
 
     package mutating func probed(sequence: UInt64, now: Instant) { self.probe = (sequence, now) }
 
-    /// This node's commands before that one have been applied.
+    /// Notes that this node's commands before `sequence` have been applied.
     package mutating func applied(before sequence: UInt64, now: Instant) {
         guard let probe = self.probe, probe.sequence < sequence else { return }
         let time = now - probe.since

@@ -3,7 +3,8 @@ package import Replication
 
 /// Slows the writers of one group at its leader, while a copy or the checkpoints fall behind.
 ///
-/// It remembers the rate at which they wrote before. Under a pressure from 0 to 1 it lets through from all to half of that.
+/// The brake remembers the rate at which clients wrote before. As the pressure rises from 0 to 1, it lowers that rate
+/// from all to half.
 /// No write waits long for it, so clients that send without waiting for replies are delayed, and never refused.
 package struct WriteBrake {
     private static let longestHold = Nanoseconds.milliseconds(500)
@@ -17,7 +18,7 @@ package struct WriteBrake {
     private var written = 0
     /// What had been written at some moments of the last seconds, oldest first.
     private var samples: Deque<(written: Int, at: Instant)> = []
-    /// In bytes a second, when the pressure began.
+    /// The rate of writes when the pressure began, in bytes a second.
     private var freeRate = 0.0
     private var pressure = 0.0
     private var pressedAt: Instant?
