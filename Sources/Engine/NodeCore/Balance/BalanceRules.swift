@@ -9,10 +9,10 @@ package struct BalanceRules: Sendable {
 
     package init(patience: Nanoseconds) { self.patience = patience }
 
-    /// Between two looks at the nodes and the preferred leaders.
+    /// The time between two looks at the nodes and the preferred leaders.
     var lookInterval: Nanoseconds { min(max(self.patience / 30, .milliseconds(100)), .seconds(1)) }
-    /// Between two plans, while no copy moves.
+    /// The time between two plans, while no copy moves.
     var planInterval: Nanoseconds { self.patience / 6 }
-    /// Between two reports of a node's site, and from a change in who is up until leaders are planned.
+    /// The time between two reports of a node's site, and from a change in who is up until leaders are planned.
     var window: Nanoseconds { self.patience / 3 }
 }

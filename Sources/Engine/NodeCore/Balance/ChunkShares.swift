@@ -2,7 +2,7 @@ import Replication
 
 /// How a bucket's chunks lie on the voters, as far as a plan can know: evenly.
 struct ChunkShares {
-    /// Of one copy.
+    /// The bytes of one copy of all chunks.
     let bytes: Int
     var copies: Int
     var voters: [NodeID]

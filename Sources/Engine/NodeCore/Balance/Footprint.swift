@@ -8,7 +8,7 @@ package struct Footprint: Sendable {
     let pinned: Int
     let disk: Int
 
-    /// Of a copy that another program keeps.
+    /// The footprint of a copy that another program keeps.
     package init(disk: Int) {
         self.memory = 0
         self.pinned = 0
@@ -23,7 +23,7 @@ package struct Footprint: Sendable {
         self.disk = 2 * bytes
     }
 
-    /// So that no sum overflows, whatever a peer reports.
+    /// Clamps a size so that no sum overflows, whatever a peer reports.
     private static func bounded(_ bytes: Int) -> Int {
         min(max(0, bytes), MemoryLevel.unlimited / SpaceTable.maxSpaces)
     }

@@ -9,7 +9,7 @@ package struct NodeBudget: Sendable {
     private(set) var memory = 0
     private var pinned = 0
     private var largestPinned = 0
-    /// For the copies that are not complete yet.
+    /// The disk space that is reserved for copies that are not complete yet.
     private var promisedDisk = 0
 
     init(_ node: NodeID, maxMemory: Int, disk level: DiskLevel) {
@@ -63,7 +63,7 @@ package struct NodeBudget: Sendable {
             + "of which \(Self.text(room.margin)) are kept for the log"
     }
 
-    /// The same for its memory.
+    /// A clause with figures, if the node's memory does not take what it is to get.
     var memoryShortage: String? {
         guard !self.hasMemory else { return nil }
         let load = "node \(self.node) would hold \(Self.text(self.memory))"

@@ -1,6 +1,7 @@
 import Replication
 
-/// A leader's watch over the node that is preferred to it. The wait doubles whenever that node was given the group not long ago:
+/// A leader's watch over the node that is preferred to it. The wait before a handover doubles if that node was already
+/// given the group not long ago. Otherwise:
 ///
 /// 1. Node 2's disk fails only under a leader's load. It hands over, and looks well again.
 /// 2. With a fixed wait it would get the group back twice a minute, for ever.
@@ -9,7 +10,7 @@ struct Probation {
 
     private var watched: (node: NodeID, since: Instant)?
     private var last: (node: NodeID, at: Instant, doublings: Int)?
-    /// The commit index at the last look, which a node that keeps up has by the next.
+    /// The commit index at the last look. A node that keeps up has reached it by the next look.
     var mark: LogIndex = 0
 
     mutating func interrupt() { self.watched = nil }

@@ -30,11 +30,11 @@ package struct BulkAccount {
     package static let urgent: Int = -1
     package static let smallestPiece: Int = BulkWindow.sizes.lowerBound
     private static let largestPiece: Int = 1 << 20
-    /// Beyond these, only the snapshot of a less protected space begins.
+    /// While this many snapshots are under way, a further one begins only for a space with fewer copies left.
     private static let snapshotsAtOnce: Int = 3
     /// A snapshot that has begun gets a turn this often, or its receiver would give it up.
     private static let longestWait: Nanoseconds = .seconds(2)
-    /// After so long without traffic, the link may be another.
+    /// After this long without traffic, the window starts afresh, because the link may have changed.
     private static let memory: Nanoseconds = .seconds(2)
 
     /// Bytes a second.
@@ -66,7 +66,8 @@ package struct BulkAccount {
 
     // MARK: Turns
 
-    /// Work that waits already keeps its place.
+    /// Asks for a turn. Work that is already waiting keeps its place.
+    ///
     /// - Parameter protection: the lowest goes first.
     package mutating func want(_ work: Work, bytes: Int, protection: Int, now: Instant) {
         if !self.isBusy(now: now) { (self.window, self.unmarked) = (BulkWindow(), 0) }
@@ -113,12 +114,12 @@ package struct BulkAccount {
 
     package func isGranted(_ work: Work) -> Bool { self.granted[work] != nil }
 
-    /// It is over, or does not move, and gives up its place.
+    /// Removes work that is finished or stalled, so that it gives up its place.
     package mutating func end(_ work: Work) {
         (self.claims[work], self.granted[work], self.running[work]) = (nil, nil, nil)
     }
 
-    /// Turns come at most a tick apart, and make up for it.
+    /// Charges bytes against the rate. Up to 50 ms of unused time is credited, because turns can be a tick apart.
     private mutating func pay(for bytes: Int, now: Instant) {
         guard let maxRate else { return }
         let earliest = Instant(nanoseconds: now.nanoseconds - min(now.nanoseconds, .milliseconds(50)))
@@ -131,7 +132,7 @@ package struct BulkAccount {
         if let flight = self.granted.removeValue(forKey: work) { self.landed(flight, roundTrip: roundTrip, now: now) }
     }
 
-    /// The peer has sent this by its own account. Fetches get what is left of the rate.
+    /// Charges bytes that the peer has sent under its own account, so that fetches get only what is left of the rate.
     package mutating func received(_ bytes: Int, now: Instant) {
         if self.paidUntil < now + .seconds(1) { self.pay(for: bytes, now: now) }
         self.usedAt = now
@@ -172,6 +173,6 @@ package struct BulkAccount {
         }
     }
 
-    /// What was on its way is lost with the last connection.
+    /// Forgets the bytes in flight, which were lost with the last connection.
     package mutating func reconnected() { (self.markers, self.unmarked, self.window) = ([], 0, BulkWindow()) }
 }

@@ -42,7 +42,8 @@ package final class BulkTraffic: CorePart {
         return self.links[self.links.count - 1]
     }
 
-    /// The copies that a group has without that node's. All groups depend on the catalog.
+    /// The priority of a transfer, lowest first: the number of copies that the group has without that node's. The
+    /// catalog is always urgent, because all groups depend on it.
     private func protection(of id: GroupID, without node: NodeID) -> Int {
         if self.configuration.maxRebuildRate != nil, self.table.groups[id].map(self.disks.awaitsCopy) == true {
             return BulkAccount.urgent
@@ -63,7 +64,7 @@ package final class BulkTraffic: CorePart {
         if number != Self.markerBit { self.announceFilling() }
     }
 
-    /// By the marker 0, which releases nothing.
+    /// Tells all peers that this node is in a large transfer. It sends the marker 0, which releases no bytes.
     private func announceFilling() {
         let (me, now) = (self.configuration.me.node, self.now)
         guard self.fillsUntil[me] ?? now < now + .seconds(3) else { return }
@@ -130,7 +131,7 @@ package final class BulkTraffic: CorePart {
         self.link(to: node).incoming.isGranted(.fetch(ticket))
     }
 
-    /// - Parameter isTimed: its bytes have taken from its turn until now.
+    /// - Parameter isTimed: the transfer took from its turn until now, and so measures the link.
     package func endFetch(_ ticket: UInt64, from node: NodeID, isTimed: Bool) {
         let link = self.link(to: node)
         if isTimed, let at = self.roster.place(ofPeer: node) {

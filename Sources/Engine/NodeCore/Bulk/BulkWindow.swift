@@ -10,15 +10,17 @@ struct BulkWindow {
     /// A delay that a smaller window has not shortened: other traffic, or a busy processor.
     private var latency: Nanoseconds = 0
 
-    /// So many bytes were on their way, and the last of them had arrived after `time`.
-    /// - Parameter roundTrip: the link's best, as a later one includes our own queue.
+    /// Adjusts the window after `bytes` were in flight, and the last of them arrived after `time`.
+    ///
+    /// - Parameter roundTrip: the link's best round trip, since a later one includes this node's own queue.
     mutating func delivered(_ bytes: Int, in time: Nanoseconds, roundTrip: Nanoseconds) {
         self.latency = min(self.latency, time)
         // A transfer waits a round trip after each piece, which then costs it a fifth of the link.
         let delay = min(max(5 * min(roundTrip, time), 3 * self.latency, Self.delays.lowerBound), Self.delays.upperBound)
         let fitting = Int(min(Double(bytes) * Double(delay) / Double(max(time, 1)), Double(2 * self.bytes)))
         guard time > delay || fitting > self.bytes else { return }
-        // Even the least is late, so the delay is not ours. Shrinking further would starve the transfer.
+        // Even the smallest window is late, so this traffic does not cause the delay. Shrinking further would starve
+        // the transfer.
         if fitting < self.bytes, self.bytes == Self.sizes.lowerBound { self.latency = time }
         self.bytes = min(max(fitting, Self.sizes.lowerBound), Self.sizes.upperBound)
     }

@@ -5,7 +5,7 @@ package struct CatchUp: Equatable, Sendable {
     package var groups: Int = 0
     package var bytesLeft: Int = 0
     package var bytesSent: Int = 0
-    /// At the rate at which the gap has closed of late.
+    /// An estimate, from the rate at which the gap has lately closed.
     package var secondsLeft: Int?
     /// Clients write too fast for the link.
     package var isOutrun: Bool = false
@@ -24,7 +24,7 @@ package struct CatchUpGauge {
 
     package mutating func sent(_ bytes: Int) { self.sent += bytes }
 
-    /// - Parameter hasLostLog: the log that follows a snapshot has gone before that has arrived.
+    /// - Parameter hasLostLog: the log after a snapshot was dropped before that snapshot arrived.
     package mutating func sample(groups: Int, bytesLeft: Int, hasLostLog: Bool, now: Instant) {
         guard groups > 0 else { return self = CatchUpGauge() }
         self.samples = self.samples.suffix(Self.samplesKept - 1) + [(bytesLeft, self.sent, now)]

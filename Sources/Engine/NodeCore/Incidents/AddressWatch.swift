@@ -6,7 +6,8 @@ import Replication
 package final class AddressWatch: CorePart {
     /// The hosts of a cluster that has just started, or regained its majority, have so long to choose a holder.
     private static let patienceForFirstHolder = Nanoseconds.seconds(5)
-    /// The new holder's word can come a little after the old one's.
+    /// How long the address may seem vacant during a move, since the new holder's report can come a little after the
+    /// old one's.
     private static let patienceForNextHolder = Nanoseconds.milliseconds(150)
     /// A host gives the address up after such a silence of its node, whatever `failover-after` is.
     private static let longestSilence = Nanoseconds.milliseconds(500)
@@ -14,7 +15,7 @@ package final class AddressWatch: CorePart {
     /// Whether this host has the address. Set by the shell, and nil if the node knows of none.
     package var isHeld: Bool?
     private var sightings = Bulletin<AddressSighting>()
-    /// With its last sign of life as the holder.
+    /// The last known holder, with its last sign of life in that role.
     private var lastHolder: (node: NodeID, at: Instant)?
     private var vacantSince: Instant?
 
@@ -22,7 +23,7 @@ package final class AddressWatch: CorePart {
         self.sightings.hear(sighting, from: self.roster.peers[at])
     }
 
-    /// At each tick. Returns what is wrong.
+    /// Returns a symptom if the address has no holder. It is called at each tick.
     func survey() -> Symptom? {
         guard let isHeld else { return nil }
         let holds = isHeld && !self.turn.isStopping
@@ -36,7 +37,7 @@ package final class AddressWatch: CorePart {
             return nil
         }
         if let holder { self.lastHolder = holder }
-        // Only this node's link to the holder may be broken.
+        // If a peer still hears a holder, only this node's link to that holder is broken.
         let isHeldElsewhere = self.roster.peers.contains { self.sightings.value(of: $0)?.hearsHolder == true }
         guard holder == nil, !isHeldElsewhere else {
             self.vacantSince = nil
@@ -58,7 +59,8 @@ package final class AddressWatch: CorePart {
         self.vacantSince = since
         let patience = self.lastHolder == nil ? Self.patienceForFirstHolder : Self.patienceForNextHolder
         guard self.now - since >= patience else { return nil }
-        // An older sign of life is from before a time in which others still heard the holder.
+        // The vacancy is dated from the holder's last sign of life only if that is recent. After an older one, other
+        // nodes still heard the holder.
         let sign = self.lastHolder.flatMap { since - $0.at < 2 * Self.longestSilence ? $0.at : nil }
         let subject = self.lastHolder?.node ?? self.configuration.me.node
         return Symptom(.noHolder, of: subject, run: 0, window: self.now - (sign ?? since))

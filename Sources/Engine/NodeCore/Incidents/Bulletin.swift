@@ -11,7 +11,7 @@ struct Bulletin<Value: Equatable> {
 
     mutating func hear(_ value: Value, from peer: Peer) { self.heard[peer.member.node] = (peer.run, value) }
 
-    /// Nil unless the peer answers, and its present run has told one.
+    /// The peer's latest value. Nil unless the peer is reachable, and its present run has sent one.
     func value(of peer: Peer) -> Value? {
         guard peer.isConnected, !peer.isUnreachable, let heard = self.heard[peer.member.node] else { return nil }
         return heard.run == peer.run ? heard.value : nil

@@ -22,12 +22,12 @@ package final class ClientJudge: CorePart {
         super.init(table)
     }
 
-    /// What clients have been meeting with for seconds, or would meet with again.
+    /// The hardships that clients have met for seconds, or would meet again if they returned.
     package var hardships: [Hardship] {
         Set(self.service.hardships.lasting + self.failing.map(Hardship.noService)).sorted()
     }
 
-    /// Clients fail here, and would not at another node.
+    /// Whether clients fail here, and would not at another node.
     package var yields: Bool { self.roster.hasLasted(self.surpassedSince, Self.patienceForPeers) }
 
     package func review(_ offer: ServiceOffer) {

@@ -1,7 +1,8 @@
 import Formats
 import Replication
 
-/// A disk that is too full again and again counts as full until it has clearly more room, or has not been for a while.
+/// Keeps a disk that fills up again and again in one episode. The episode ends when the disk has clearly more room, or
+/// has not been full for a while.
 struct FullDiskEpisode {
     private(set) var isOpen = false
     private var shortage = RoomShortage()

@@ -1,6 +1,6 @@
 package import Replication
 
-/// Something that keeps a node's clients from being served. Their own mistakes are none.
+/// Something that keeps a node's clients from being served. Their own mistakes do not count.
 package enum Hardship: Hashable, Comparable, Sendable {
     /// Requests for the space fail for lack of service, or wait for a second or more.
     case noService(GroupID)
@@ -9,8 +9,9 @@ package enum Hardship: Hashable, Comparable, Sendable {
     /// The port of this protocol has too many connections.
     case connections(String)
 
-    /// Clients pause before they try again, so only a longer calm ends it. A lack of service can move the floating
-    /// address, so two short failovers must not add up to one.
+    /// How long the hardship must be absent before it counts as over, since clients pause before they try again. It is
+    /// short for a lack of service, which can move the floating address: two short failovers must not add up to one
+    /// hardship.
     fileprivate var calm: Nanoseconds {
         switch self {
         case .noService: .seconds(2)

@@ -4,7 +4,7 @@ package import Replication
 
 /// Says at each tick what is wrong with this node and its peers, and who is in full service. It only reads the other parts.
 package final class HealthSurvey: CorePart {
-    /// By then, a node that serves has looked at its disk.
+    /// How long after it begins to serve a node has checked its own disk.
     private static let selfCheck = Nanoseconds.seconds(2)
 
     package let clients: ClientJudge
@@ -53,7 +53,8 @@ package final class HealthSurvey: CorePart {
 
     // MARK: Symptoms
 
-    /// When all nodes die together, none is left to see it. So each reports its own absence, which lasts until it serves.
+    /// The symptom of this node's own absence, which lasts until it serves. Each node reports its own, because when all
+    /// die together none is left to see it.
     private func ownAbsence() -> [Symptom] {
         guard self.servesSince == nil, let lastAlive = self.book.lastAlive, !self.proof.identity.beganEmpty,
             self.hasNotedAbsence || self.table.isCatalogCurrent, !self.roster.register.isLeaving(self.me)
@@ -74,7 +75,7 @@ package final class HealthSurvey: CorePart {
         return wrong
     }
 
-    /// Dates the suspicion exactly. A restart is over before the next tick.
+    /// Records a suspicion at once, with its exact time. A restart can be over before the next tick would see it.
     func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
         guard let at = self.roster.place(ofPeer: node), !self.isExcused(node) else { return }
         self.book.notice(
@@ -89,7 +90,7 @@ package final class HealthSurvey: CorePart {
 
     private func age(of sign: Instant) -> Nanoseconds { sign.nanoseconds == 0 ? 0 : self.now - sign }
 
-    /// A node that was removed ends: that is no fault, unless it still leads.
+    /// Whether the node's absence is no fault. A node that is being removed is expected to end, unless it still leads.
     private func isExcused(_ node: NodeID) -> Bool {
         self.roster.register.isLeaving(node) && !self.table.groups.contains { $0.replica.leader?.node == node }
     }
@@ -142,7 +143,8 @@ package final class HealthSurvey: CorePart {
                     ? peer.isStale || !self.isInPlace(peer.member)
                     : peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
             else { return nil }
-            // The runbook of a lost disk would delete the only copy of that history.
+            // A disk of another history is not reported as lost, because that runbook would delete the only copy of
+            // that history.
             guard !self.book.recordsAbandoned(peer.member.node) else { return nil }
             // The last run of the disk that is gone.
             var run: Run = 0
@@ -164,7 +166,8 @@ package final class HealthSurvey: CorePart {
         }
     }
 
-    /// Then there will be no leader to record it. A node that has just started may know only an outdated membership.
+    /// Whether most voters' disks were replaced, so that there will be no leader to record their loss. A node that has
+    /// just started does not judge, because it may know only an outdated membership.
     private var hasOutlivedMostDisks: Bool {
         guard self.system.replica.leader == nil, self.proof.identity.isProven,
             self.now - self.turn.startedAt > .seconds(3)
@@ -196,11 +199,12 @@ package final class HealthSurvey: CorePart {
             && !self.contents.lacksContents && self.book.hasSupervisedCopies(self.me)
     }
 
-    /// Only the subject counts, so another node's fault keeps no condition open.
+    /// Whether the condition's subject is back in service. Only the subject counts, so that another node's fault keeps
+    /// no condition open.
     private func isBack(from condition: NodeCondition) -> Bool {
         if condition.cause == .noHolder { return true }
         guard condition.subject == self.me else {
-            // One that was removed is missed by nobody.
+            // A node that was removed is no longer missed.
             guard let at = self.roster.place(ofPeer: condition.subject) else { return true }
             return condition.cause.kind == .network || self.isServing(self.roster.peers[at])
         }
@@ -210,8 +214,8 @@ package final class HealthSurvey: CorePart {
             || self.isWhole && self.isInPlace(self.configuration.me)
     }
 
-    /// Nodes in full service as far as this one can tell: they answer, and where this one leads, they are at most 1,000
-    /// entries behind.
+    /// Whether the peer is in full service as far as this node can tell: it answers, has its contents, and is at most
+    /// 1,000 entries behind in the groups that this node leads.
     private func isServing(_ peer: Peer) -> Bool {
         guard peer.isConnected, !peer.isUnreachable, !peer.isStale, self.isInPlace(peer.member) else {
             return false
@@ -226,8 +230,8 @@ package final class HealthSurvey: CorePart {
         }
     }
 
-    /// Whether every group has this incarnation as it is wanted, for good: as a voter, or without a vote where it is a spare or
-    /// drained.
+    /// Whether every group has committed the role that this incarnation should have: a voter, or a learner if its node
+    /// is a spare or drained.
     private func isInPlace(_ member: MemberID) -> Bool {
         let mayFollow = self.roster.register.isAside(member.node)
         guard
@@ -249,7 +253,8 @@ package final class HealthSurvey: CorePart {
     /// its log is whole.
     package var isReady: Bool { self.table.groups.allSatisfy(self.isReady) }
 
-    /// A placed space may be without its majority while the cluster has one: the others do not wait for it.
+    /// A placed space only has to be loaded. It may lack its majority while the cluster has one, and must not hold up
+    /// the other spaces.
     private func isReady(_ group: Group) -> Bool {
         guard group.placement == nil else { return group.incoming?.machine == nil }
         return (group.origin.state == .open || (group.id > .default && group.origin.isEmpty)) && group.servedBy != nil

@@ -16,14 +16,14 @@ package final class IncidentBook: CorePart {
     var hasServed = false
     private(set) var alertUntil = Instant(nanoseconds: 0)
     private(set) var supervised: [GroupID: SupervisedSpace] = [:]
-    /// Those whose failovers have changed.
+    /// The supervised spaces whose failovers have changed since the last report.
     private var unreported: Set<GroupID> = []
     /// What the parts have found, and not repaired yet.
     private(set) var damage: [Incident.Cause] = []
     /// Peers' disks of another history, until they are retired. At most one for each node.
     private var abandoned: [(disk: MemberID, run: Run)] = []
     private(set) var fullDisk = FullDiskEpisode()
-    /// Found by the scrubber in this run, and put right again.
+    /// How much damage this run has found, and how much of it has been repaired.
     private var rotFound = 0
     private var rotRepaired = 0
 
@@ -39,7 +39,8 @@ package final class IncidentBook: CorePart {
 
     var reading: Reading { self.clock.reading(at: self.now) }
     var lastAlive: WallTime? { self.inheritance?.end ?? self.configuration.lastAlive }
-    /// A recovered disk has none. Otherwise the cluster's end would pass for part of its survivor's earlier absence.
+    /// The number of the previous run, or 0 for a disk that `kintsugi recover` has made. Otherwise the old cluster's
+    /// end would pass for part of its survivor's earlier absence.
     var lastRun: Run { self.inheritance == nil ? self.configuration.run - 1 : 0 }
     package var hasOpenIncidents: Bool { !self.conditions.isEmpty }
 
@@ -66,8 +67,9 @@ package final class IncidentBook: CorePart {
         Symptom(cause, of: self.configuration.me.node, run: self.configuration.run, window: window)
     }
 
-    /// It lasts until `repairedAll`.
-    /// - Parameter window: since when it may have been so; 0 if that is not known.
+    /// Notes damage, which lasts until `repairedAll`.
+    ///
+    /// - Parameter window: for how long the damage may have existed, or 0 if that is unknown.
     package func damaged(_ cause: Incident.Cause, window: Nanoseconds = 0) {
         if !self.damage.contains(cause) { self.damage.append(cause) }
         self.notice(self.own(cause, window: window))
@@ -101,7 +103,7 @@ package final class IncidentBook: CorePart {
 
     func forgetAbandonedDisks(where isRetired: (MemberID) -> Bool) { self.abandoned.removeAll { isRetired($0.disk) } }
 
-    /// Whether the ledger has an open record of that, by any peer of the node.
+    /// Whether the ledger has an open record, by any other node, that this node's history was abandoned.
     func recordsAbandoned(_ node: NodeID) -> Bool {
         self.catalog.ledger.facts.conditions.all.contains {
             $0.cause == .rolledBack && $0.subject == node && $0.key.observer != node && !$0.isOver
@@ -121,7 +123,7 @@ package final class IncidentBook: CorePart {
         self.settleRot()
     }
 
-    /// Closes the incident where nothing that rotted is left.
+    /// Closes the incident if no damage is left to repair.
     func settleRot() {
         guard !self.table.groups.contains(where: { $0.healing?.isOfRot ?? false || $0.holes != nil }),
             self.rotRepaired == self.rotFound
@@ -134,13 +136,13 @@ package final class IncidentBook: CorePart {
         (self.rotFound, self.rotRepaired, self.rotFound - self.rotRepaired)
     }
 
-    /// A copy of contents beside the log is bad here; whoever keeps it fetches another one.
+    /// Notes that a chunk on this node is bad. The store that keeps it fetches another copy.
     package func contentsRotten() {
         self.noteRot(0)
         self.effects.wantsTurn = true
     }
 
-    /// - what: the objects that the copies belong to.
+    /// - Parameter what: the objects that the copies belong to.
     package func contentsRepaired(copies: Int, bytes: Int, what: String) {
         self.repairedRot(copies, bytes: bytes, "contents fetched anew: \(what)")
         self.effects.wantsTurn = true
@@ -182,7 +184,8 @@ package final class IncidentBook: CorePart {
         self.table.entrance(group)?.isWatched = true
     }
 
-    /// Their record has no dates, so it adds none from before the first that the ledger has.
+    /// Queues the failovers of supervised spaces. Their records have no dates, so failovers from before the first one
+    /// in the ledger are left out.
     func noteSupervisedFailovers() {
         for group in self.unreported.sorted() {
             let failovers = self.supervised[group]?.failovers ?? []

@@ -6,7 +6,8 @@ package import Replication
 /// incidents. Recovery waits for none of that.
 package final class IncidentReporter: CorePart {
     private static let pause = Nanoseconds.milliseconds(60)
-    /// Reports share the disk with the votes of an election: they come after it, or half a second later.
+    /// Reports share the disk with the votes of an election, so they wait until it is over, but for no longer than
+    /// this.
     private static let patienceForElection = Nanoseconds.milliseconds(500)
     private static let patienceForCatalog = Nanoseconds.seconds(3)
 
@@ -16,13 +17,13 @@ package final class IncidentReporter: CorePart {
     private let service: ServiceWatch
     private let scrub: RotRepairer
     private var file: IncidentFile
-    /// What the file has, or is being given. Nil after a failure.
+    /// The facts that the file has, or is being given. Nil after a failed write.
     private var saved: FactSet?
     private var legacy = LegacyReporter()
     private var overdue = OverdueIncidents()
     private var reportedAt = Instant(nanoseconds: 0)
     private var electionSince: Instant?
-    /// The incidents that could close, as of a ledger and the nodes that were present.
+    /// The incidents that could close, cached with the ledger and the present nodes from which they were computed.
     private var review: (revision: UInt64, state: UInt64, present: Set<NodeID>, complete: [Assessment])?
 
     init(_ table: GroupTable, book: IncidentBook, service: ServiceWatch, scrub: RotRepairer) {
@@ -41,7 +42,7 @@ package final class IncidentReporter: CorePart {
         return Set(peers.map(\.member.node).filter(members.names) + [self.me])
     }
 
-    /// The ledger with what only this node knows, as without a majority.
+    /// The ledger plus what only this node knows, for use when no majority can write the ledger.
     package var ownView: Ledger {
         var own = self.book.outbox.subtracting(self.catalog.ledger.facts)
         own.conditions.removeAll { self.catalog.hasLegacyRecord(of: $0) || !self.catalog.takesFacts && $0.isOver }
@@ -59,7 +60,8 @@ package final class IncidentReporter: CorePart {
         let isElecting = self.service.meter.isAnyOut || self.system.servedBy == nil
         self.electionSince = isElecting && !self.turn.isStopping ? self.electionSince ?? self.now : nil
         if let since = self.electionSince, self.now - since < Self.patienceForElection { return }
-        // With nothing under way, this node's copy of the catalog has all that it has reported.
+        // Reports wait until the node's stream is empty, because only then does the local catalog have all earlier
+        // ones.
         if self.now - self.reportedAt >= Self.pause || self.turn.isStopping, self.table.isCatalogCurrent,
             self.system.origin.state == .open, self.system.origin.isEmpty
         {
@@ -71,7 +73,8 @@ package final class IncidentReporter: CorePart {
 
     private func report() {
         let catalog = self.catalog
-        // The ledger may have begun while this node was frozen, and what has no place in a record would be dropped.
+        // Wait for the catalog after a freeze. The ledger may have begun to take facts meanwhile, and a report in the
+        // old form would drop those that a legacy record cannot hold.
         if !catalog.takesFacts, let stall = self.roster.presence.lastStall(now: self.now),
             self.now - stall.upperBound < Self.patienceForCatalog
         {
@@ -92,7 +95,8 @@ package final class IncidentReporter: CorePart {
         let complete = self.completeIncidents().filter(self.hasSettledLoss)
         var news = self.book.outbox.subtracting(catalog.ledger.facts)
         news.conditions.removeAll(where: self.legacy.reports)
-        // A symptom that may yet be confirmed could belong to one of them.
+        // The ledger's revision is not confirmed while a symptom is unconfirmed, because it could belong to an incident
+        // that would then close.
         let seen = self.book.conditions.hasUnconfirmed ? 0 : catalog.ledger.revision
         let confirmed = catalog.ledger.revision(seenBy: self.me)
         let overdue = self.system.isLeader ? self.overdue.review(complete, now: self.now) : []
@@ -127,7 +131,8 @@ package final class IncidentReporter: CorePart {
         return complete
     }
 
-    /// A closed line says for good what was lost, so it waits for each count that can still come.
+    /// Whether all counts of lost writes have come in. A closed incident states its loss for good, so it must wait for
+    /// them.
     private func hasSettledLoss(_ assessment: Assessment) -> Bool {
         let failovers = assessment.incident?.failovers ?? []
         return !failovers.contains { self.catalog.awaitsCount(of: $0, in: self.book.supervised[$0.key.group]) }
@@ -153,7 +158,7 @@ package final class IncidentReporter: CorePart {
         self.scrub.fileRewritten(.incidents(number), bytes: self.file.bytes)
     }
 
-    /// It could not be written, and is tried again.
+    /// The file could not be written. The write is tried again.
     package func openIncidentsFailed(_ number: UInt64) {
         if self.file.ended(number, failedAt: self.now) { self.saved = nil }
     }

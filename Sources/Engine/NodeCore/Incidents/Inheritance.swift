@@ -4,7 +4,7 @@ import Replication
 
 /// What the ledger has to learn from the first start of a disk that `kintsugi recover` has made.
 struct Inheritance {
-    /// Of the latest entry. Nothing is known of the old cluster after it.
+    /// The time of the latest entry. Nothing is known of the old cluster after it.
     let end: WallTime?
     /// The spaces that this node has yet to take over.
     private var awaited: Set<GroupID>

@@ -10,7 +10,7 @@ struct LedgerClock {
     private static let patience = Nanoseconds.seconds(1)
 
     private var anchor: Reading
-    /// Nil until it has been compared with a majority.
+    /// When the clock was last found right. Nil until it has been compared with a majority.
     private var rightAt: Instant?
 
     init(_ start: Reading) { self.anchor = start }
@@ -31,6 +31,6 @@ struct LedgerClock {
         self.rightAt = now
     }
 
-    /// The heartbeats that a frozen process finds are old.
+    /// Delays any correction after a freeze, because the heartbeats that the process then finds are old.
     mutating func woke(at now: Instant) { self.rightAt = now }
 }

@@ -8,13 +8,13 @@ struct LegacyReporter {
     /// PostgreSQL starts after the node, and may fail over then.
     private static let patienceForSupervised = Nanoseconds.seconds(60)
 
-    /// Whether each condition in the outbox is one of these.
+    /// For each condition in the outbox, whether it is reported as a legacy record.
     private var isLegacy: [FactKey: Bool] = [:]
     private var attempts: [FactKey: (record: LegacyRecord, count: Int)] = [:]
 
     func reports(_ condition: NodeCondition) -> Bool { self.isLegacy[condition.key] == true }
 
-    /// The records that the catalog lacks. What is done with leaves the outbox.
+    /// The records that the catalog lacks. Conditions that are over and need no further record leave the outbox.
     mutating func records(
         from outbox: inout FactSet, for catalog: CatalogMachine, supervised: [GroupID: SupervisedSpace], now: WallTime
     ) -> [LegacyRecord] {

@@ -21,7 +21,7 @@ struct LinkWatch {
 
     mutating func excuse(now: Instant) { self.excusedAt = now }
 
-    /// One of the two cores has not turned for so long.
+    /// Notes that one of the two cores has not run a turn for `coreAge`.
     mutating func note(coreAge: Nanoseconds, now: Instant) {
         guard coreAge > Self.punctual else { return }
         if coreAge > .milliseconds(100) { self.excuse(now: now) }
@@ -56,7 +56,8 @@ struct LinkWatch {
 }
 
 extension Peer {
-    /// Of a peer whose heartbeats arrive. A round trip or a chunk port is confirmed by more than one probe.
+    /// The symptoms of the link to a peer whose heartbeats arrive. A slow link or a closed chunk port must be confirmed
+    /// by more than one probe.
     func linkSymptoms(hasCostService: @autoclosure () -> Bool, now: Instant) -> [Symptom] {
         func symptom(_ cause: Incident.Cause, window: Nanoseconds, after milliseconds: UInt64) -> [Symptom] {
             [

@@ -7,7 +7,7 @@ import Replication
 /// In an envelope (`IncidentsEnvelope`): 12 zero bytes, and a `FactSet`. Up to 0.8.0: u64 boot, u32 count, and for each
 /// incident two u64 times, u32 groups of 16 bytes each, and a `LegacyRecord`.
 package struct OpenIncidents: Sendable, Equatable {
-    /// Counts writings over all runs: of two copies the later one counts.
+    /// Counts the writes of all runs. Of the two copies, the one with the higher number is used.
     package var number: UInt64 = 0
     package var facts = FactSet()
 
@@ -17,14 +17,15 @@ package struct OpenIncidents: Sendable, Equatable {
         IncidentsEnvelope.close([UInt8](repeating: 0, count: 12) + self.facts.encoded, number: self.number)
     }
 
-    /// The later of the copies that can be read; empty where none can: then what earlier runs had not told is lost.
+    /// The later of the copies that can be read. If none can, the result is empty, and what earlier runs had not
+    /// reported is lost.
     ///
-    /// - Parameter copies: the bytes of those that are there.
+    /// - Parameter copies: the bytes of each copy that exists.
     package static func latest(of copies: [[UInt8]]) -> OpenIncidents {
         copies.compactMap { OpenIncidents(file: $0) }.max { $0.number < $1.number } ?? OpenIncidents()
     }
 
-    /// Nil where the bytes are not such a file, whole.
+    /// Nil unless the bytes are a complete file of this kind.
     package init?(file bytes: [UInt8]) {
         guard let (number, body) = IncidentsEnvelope.open(bytes), let facts = body.withUnsafeBytes(Self.facts) else {
             return nil
@@ -49,27 +50,28 @@ package struct OpenIncidents: Sendable, Equatable {
     }
 }
 
-/// When the file of open incidents is written: one writing at a time, after one that failed a second's pause.
+/// Schedules the writes of the file of open incidents: one at a time, with a second's pause after a failure.
 struct IncidentFile {
     private var number: UInt64
     private var isWriting = false
     private var failedAt: Instant?
-    /// Of the writing under way.
+    /// The size of the write under way.
     var bytes = 0
 
-    /// - Parameter number: of the last writing.
+    /// - Parameter number: the number of the last write.
     init(after number: UInt64) { self.number = number }
 
     var hasFailed: Bool { self.failedAt != nil }
 
-    /// - Parameter isBad: a copy that rotted.
+    /// - Parameter isBad: whether a copy is known to be damaged.
     /// - Returns: the number of the writing that may begin now.
     mutating func begin(now: Instant, isBad: (NodeFile) -> Bool) -> UInt64? {
         guard !self.isWriting else { return nil }
         if let failedAt, now - failedAt < .seconds(1) { return nil }
         self.isWriting = true
-        // Two copies are written in turn, by the number's parity. One that failed may have spoiled its copy: the other is
-        // good, and left alone until this one is too. So with one that rotted.
+        // The two copies are written in turn, by the number's parity. After a failed write, or if the last copy is
+        // damaged, that same copy is written again. The other may be the only good one, and must be left alone until
+        // then.
         self.number += self.hasFailed || isBad(.incidents(self.number)) ? 2 : 1
         return self.number
     }

@@ -29,7 +29,8 @@ package final class ServiceWatch: CorePart {
         entrance.isWatched || self.now < self.book.alertUntil || self.roster.presence.isPaused(now: self.now)
     }
 
-    /// Before requests are answered or given up.
+    /// Measures the space's service. Call it before requests are answered or given up, so that their wait is seen.
+    ///
     /// - Parameter queued: the arrival of the oldest request that waits for admission.
     func look(at entrance: Entrance, queued: Instant? = nil) {
         let id = entrance.id
@@ -53,7 +54,7 @@ package final class ServiceWatch: CorePart {
             since = min(since, admitted.arrival)
         }
         if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking {
-            // Those from before it have been postponed by its length.
+            // Requests from before the stall have had their dates moved forward by its length, which is undone here.
             let length = self.roster.presence.isPaused(now: self.now) ? 0 : stall.upperBound - stall.lowerBound
             since = min(stall.lowerBound, Instant(nanoseconds: since - Instant(nanoseconds: length)))
         }
@@ -142,7 +143,8 @@ package final class ServiceWatch: CorePart {
     private func followSupervised(at entrance: Entrance) {
         let id = entrance.id
         guard var space = self.book.supervised[id] else { return }
-        // Its record cannot say that it is out while too few nodes can change it. A missing leader alone is no outage.
+        // The space's record cannot show an outage while too few nodes are there to change it. A missing leader alone
+        // is no outage.
         if space.isServing, let lacking = self.outages.nodesLacking(at: entrance), lacking.count > 1 {
             (space.isServing, space.awaited) = (false, lacking)
         }

@@ -90,7 +90,7 @@ package struct Supervisor: Sendable {
     ) -> SupervisorStep {
         self.witness.noteRunning(now)
         if let step = self.upgrader.next(record, copy, needs) { return step }
-        // A copy that is no longer wanted is deleted only while the space serves, when the quorum has every commit.
+        // A copy that is no longer wanted stays until the space serves, which shows that a quorum is in place.
         guard record.keeps(self.me) else { return copy != .missing && record.phase == .serving ? .delete : .wait }
         switch copy {
         // A server of an earlier term must stop acknowledging before its node does anything else (rule 1).
