@@ -93,7 +93,7 @@ struct Handling: Equatable {
         case .unwatch: .changing(.unwatch)
         // Each watched key would have to be restored in its own database.
         case .select: state.isWatching ? nil : .changing(.set(.database))
-        case .hello: words.count == 1 ? .read : .changing(.set(words.count == 2 ? .version : .versionAndName))
+        case .hello: Self.ofHello(words)
         case .client: Self.ofClient(words)
         case .config: words.count > 1 && words[1].spells("get") ? .read : .once
         // An attachment is a write behind all earlier ones, so at another node these wait for those too.
@@ -102,6 +102,15 @@ struct Handling: Equatable {
             .replconf:
             nil
         default: .once
+        }
+    }
+
+    /// `HELLO` alone only describes the connection. Its first argument sets the protocol's version, and more may set a name.
+    private static func ofHello(_ words: RequestWords) -> Handling {
+        switch words.count {
+        case 1: .read
+        case 2: .changing(.set(.version))
+        default: .changing(.set(.versionAndName))
         }
     }
 

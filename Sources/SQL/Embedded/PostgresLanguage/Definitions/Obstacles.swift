@@ -70,6 +70,11 @@ struct Obstacles {
         if words.contains("CONFLICT") { return "it has an ON CONFLICT clause of SQLite's" }
         if column.isLoose, !column.type.isMoment { return "it has no type that PostgreSQL knows" }
         let isRowNumber = table.key == [column.name] && stored.type.uppercased() == "INTEGER" && table.hasRowID
+        // The catalog knows the keyword only in upper case, so a dump would lose the numbering. A change of type rewrites it.
+        let isInCatalog = SQLPiece.code(of: table.definition, contains: "AUTOINCREMENT")
+        if isRowNumber, table.isAutoIncrement, !isInCatalog {
+            return "a dump lacks its AUTOINCREMENT, which is not in upper case: change its type to bigint"
+        }
         guard isRowNumber, table.givenKey == nil, !table.isAutoIncrement else { return nil }
         return """
             SQLite numbers it without a sequence: change its type to bigint, and add an identity that starts after its \
