@@ -61,7 +61,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 
 help:
 	@echo "make check        lint and test the modules with uncommitted changes, or with changes SINCE=COMMIT"
-	@echo "                  ONLY=SwiftSuite, Tests/PythonFolder or test_name selects tests instead"
+	@echo "                  ONLY=SwiftSuite, Tests/Python/Folder or test_name selects tests instead"
 	@echo "make test         run everything that must pass before a change lands (LANES=$(LANES) stages at a time)"
 	@echo "make long         run the remaining tests, the fuzzers and the soaks; takes hours (MINUTES), and needs root"
 	@echo "make demo         inject faults into three local nodes under load (STAY=1 leaves them running)"
@@ -138,7 +138,7 @@ workflows:
 	actionlint
 
 backups: test-setup $(NEEDS_DEBUG) $(PYTHON)
-	$(WITH_PROGRAM) $(PYTEST) Tests/Backups
+	$(WITH_PROGRAM) $(PYTEST) Tests/Python/Backups
 
 containers: $(NEEDS_FAST) $(PYTHON)
 	hadolint packaging/containers/Containerfile
@@ -208,7 +208,7 @@ check-swift: test-build
 
 # A selection of which every test is skipped has not passed.
 check-python: test-setup $(NEEDS_DEBUG) $(PYTHON)
-	set -o pipefail; $(WITH_PROGRAM) $(PYTEST) $(or $(PYTHON_PATHS),Tests -k '$(ONLY)') | awk '{ print } END { exit !/ passed/ }'
+	set -o pipefail; $(WITH_PROGRAM) $(PYTEST) $(or $(PYTHON_PATHS),Tests/Python -k '$(ONLY)') | awk '{ print } END { exit !/ passed/ }'
 
 # pytest exits with 5 if the files have only long tests.
 check-quick-python: test-setup $(NEEDS_DEBUG) $(PYTHON)
@@ -267,14 +267,14 @@ stage-commands: BLOCK = 2
 stage-commands: COMMAND = $(SWIFT_TEST) --filter '^KintsugiCommandTests\.' \
 	--skip '$(call process-suites,$(TIMING_SUITES)|$(MEMBERSHIP_SUITES))'
 stage-backups: BLOCK = 3
-stage-backups: COMMAND = $(QUICK_PYTEST) Tests/Backups
+stage-backups: COMMAND = $(QUICK_PYTEST) Tests/Python/Backups
 # The recorded data directories have the ports from 24000 in them.
 stage-manual: BLOCK = 4
 stage-manual: COMMAND = $(SUBMAKE) manual BINARY=$(PROGRAM_COPY)
 stage-postgres: BLOCK = 5
-stage-postgres: COMMAND = $(QUICK_PYTEST) Tests/Postgres Tests/Console
+stage-postgres: COMMAND = $(QUICK_PYTEST) Tests/Python/Postgres Tests/Python/Console
 stage-scripts: BLOCK = 6
-stage-scripts: COMMAND = $(QUICK_PYTEST) Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Console
+stage-scripts: COMMAND = $(QUICK_PYTEST) Tests/Python $(addprefix --ignore Tests/Python/,Backups Postgres Console)
 stage-units: BLOCK = 7
 stage-units: COMMAND = $(SWIFT_TEST) --skip '$(NOT_UNITS)|$(SERVER_MODULES)|$(MODEL_MODULES)'
 stage-servers: BLOCK = 8
@@ -311,25 +311,25 @@ long-%:
 
 FAST_PYTEST := KINTSUGI='$(abspath $(FAST_PROGRAM))' BASE_PORT=$(BASE_PORT) $(PYTEST) --durations 0
 .PHONY: $(SLOW_STAGES) systemd newer-postgres
-slow-backups: PATHS = Tests/Backups
-slow-postgres: PATHS = Tests/Postgres
-slow-mounts: PATHS = Tests/Mounts
-slow-scripts: PATHS = Tests --ignore Tests/Backups --ignore Tests/Postgres --ignore Tests/Mounts --ignore Tests/Deploy/test_systemd.py
+slow-backups: PATHS = Tests/Python/Backups
+slow-postgres: PATHS = Tests/Python/Postgres
+slow-mounts: PATHS = Tests/Python/Mounts
+slow-scripts: PATHS = Tests/Python $(addprefix --ignore Tests/Python/,Backups Postgres Mounts Deploy/test_systemd.py)
 $(SLOW_STAGES): test-setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh frameworks
 	$(FAST_PYTEST) -m long $(PATHS)
 
 systemd: test-setup $(NEEDS_FAST) $(PYTHON)
 	@tools/setup.sh systemd
-	$(FAST_PYTEST) Tests/Deploy/test_systemd.py
+	$(FAST_PYTEST) Tests/Python/Deploy/test_systemd.py
 
 # Debian's PostgreSQL has no failover slots, and nothing to upgrade to. PostgreSQL's user has to reach the programs.
 NEWER := $(or $(NEWER_POSTGRES),$(abspath .build/postgres/bin))
 newer-postgres: test-setup $(NEEDS_FAST) $(PYTHON)
 	@test -n '$(NEWER_POSTGRES)' -o -x '$(NEWER)/postgres' || micromamba create -qy -p '$(NEWER:/bin=)' -c conda-forge postgresql=18
-	NEWER_POSTGRES='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_upgrade.py Tests/Backups/test_restore_faults.py -k 'upgrade or newer'
-	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Postgres/test_streams.py Tests/Postgres/test_handovers.py \
-		Tests/Postgres/test_applications.py
+	NEWER_POSTGRES='$(NEWER)' $(FAST_PYTEST) Tests/Python/Postgres/test_upgrade.py Tests/Python/Backups/test_restore_faults.py -k 'upgrade or newer'
+	POSTGRES_BIN='$(NEWER)' $(FAST_PYTEST) Tests/Python/Postgres/test_streams.py Tests/Python/Postgres/test_handovers.py \
+		Tests/Python/Postgres/test_applications.py
 
 manual: $(NEEDS_DEBUG) $(PYTHON)
 	$(PYTHON) tools/manual/reference.py --kintsugi '$(DEBUG_PROGRAM)' --check
@@ -382,7 +382,7 @@ rot: $(NEEDS_FAST)
 	@timeout 1200 '$(FAST_PROGRAM)' drill rot --rounds 50 --mode sectors
 
 console: test-setup $(NEEDS_DEBUG) $(PYTHON)
-	$(WITH_PROGRAM) $(PYTEST) Tests/Console
+	$(WITH_PROGRAM) $(PYTEST) Tests/Python/Console
 
 drill: $(NEEDS_FAST)
 	'$(FAST_PROGRAM)' drill run smoke --report .build/drill.html
@@ -404,7 +404,7 @@ alter: $(NEEDS_FAST)
 	@Benchmarks/alter.py --kintsugi '$(FAST_PROGRAM)'
 
 postgres: test-setup $(NEEDS_DEBUG) $(PYTHON)
-	$(WITH_PROGRAM) $(PYTEST) Tests/Postgres
+	$(WITH_PROGRAM) $(PYTEST) Tests/Python/Postgres
 
 POSTGRES_SOAK = $(HARNESS) tools/soak/postgres.py --kintsugi '$(FAST_PROGRAM)'
 postgres-soak: $(STRATEGIES:%=postgres-soak-%)

@@ -1,1 +1,1 @@
-"""Compares the embedded database with PostgreSQL. `Tests/Dialect` uses it."""
+"""Compares the embedded database with PostgreSQL. `Tests/Python/Dialect` uses it."""

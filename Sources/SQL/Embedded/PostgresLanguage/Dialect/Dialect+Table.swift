@@ -1,5 +1,5 @@
 /// The operators, functions and casts of the embedded database, by their types. It is closed: see
-/// docs/decisions/0095-a-fixed-dialect.md. `Tests/Dialect` reads this file, and holds each row to PostgreSQL.
+/// docs/decisions/0095-a-fixed-dialect.md. `Tests/Python/Dialect` reads this file, and holds each row to PostgreSQL.
 ///
 /// A line has names, a colon, and signatures that semicolons separate. `...` repeats the last type. `text` stands for all
 /// kinds of text, and `inet` for `cidr` too. An argument also matches a type to which `implicitCasts` lead.

@@ -1,5 +1,5 @@
 /// What PostgreSQL 15 has built in. These lists only choose the code of a refusal: a name that is among them is not
-/// supported, and any other does not exist. `Tests/Dialect` compares them with PostgreSQL's catalog.
+/// supported, and any other does not exist. `Tests/Python/Dialect` compares them with PostgreSQL's catalog.
 enum PostgresNames {
     static func hasRelation(_ name: String) -> Bool {
         let (schema, plain) = QualifiedName.parts(name)

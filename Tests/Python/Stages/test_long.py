@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-TOOLS = Path(__file__).resolve().parents[2] / "tools/test"
+TOOLS = Path(__file__).resolve().parents[3] / "tools/test"
 
 
 def long(folder, *flags):

@@ -12,7 +12,7 @@ import pytest
 from harness.nodes import eventually
 from harness.testing import PORT, one_node
 
-FIXTURES = Path(__file__).parents[1] / "Fixtures/backups"
+FIXTURES = Path(__file__).parents[2] / "Fixtures/backups"
 RELEASES = ["41717ba", "0.8.0", "0.9.0"]
 ARCHIVED = {"carts": archiving.Keys, "notes": archiving.Rows, "photos": archiving.Objects}
 

@@ -1,6 +1,6 @@
 """Runs the commands of the runbooks that open docs/operating/backup.md, on loopback and without root.
 
-Tests/Deploy/test_recovery.py follows them on installed hosts.
+Tests/Python/Deploy/test_recovery.py follows them on installed hosts.
 """
 
 import re
@@ -13,7 +13,7 @@ from restoring import Space, items, listed
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, eventually
 from harness.testing import BINARY, PORT, Command, one_node, three_nodes
 
-MANUAL = (Path(__file__).parents[2] / "docs/operating/backup.md").read_text()
+MANUAL = (Path(__file__).parents[3] / "docs/operating/backup.md").read_text()
 OLD, NEW = items("old"), items("new")
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-TOOL = Path(__file__).resolve().parents[2] / "tools/test/affected.py"
+TOOL = Path(__file__).resolve().parents[3] / "tools/test/affected.py"
 MANIFEST = """// swift-tools-version: 6.2
 import PackageDescription
 
@@ -28,8 +28,8 @@ FILES = [
     *(f"Sources/{name}/File.swift" for name in ["Text", "Cache", "CacheServer", "Core"]),
     *(f"Tests/{name}Tests/File.swift" for name in ["Cache", "CacheServer", "Simulation", "Tidy"]),
     "Sources/Cache/Other.swift",
-    "Tests/Backups/conftest.py",
-    "Tests/Backups/test_restore.py",
+    "Tests/Python/Backups/conftest.py",
+    "Tests/Python/Backups/test_restore.py",
     "Tests/Transcripts/types.sql",
     "tools/setup.sh",
     "README.md",
@@ -107,10 +107,10 @@ def test_a_deleted_file_is_tested_but_not_linted(package):
 
 
 def test_python_tests_run_by_file_or_by_folder(package):
-    edit(package, "Tests/Backups/test_restore.py")
-    assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Backups/test_restore.py"]
-    edit(package, "Tests/Backups/conftest.py")
-    assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Backups"]
+    edit(package, "Tests/Python/Backups/test_restore.py")
+    assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Python/Backups/test_restore.py"]
+    edit(package, "Tests/Python/Backups/conftest.py")
+    assert goals(package)[1:] == ["check-quick-python PATHS=Tests/Python/Backups"]
 
 
 def test_changed_data_runs_the_tests_that_read_it(package):
