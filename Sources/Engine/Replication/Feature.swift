@@ -107,6 +107,8 @@ package enum Feature: Sendable {
     case plainLocale
     /// A cache keeps the replies to a proxy's writes, which may then be sent again through another node.
     case proxyLanes
+    /// A bucket keeps the answers to a proxy's changes, which may then be sent again through another node.
+    case proxyTickets
 
     /// The protocol version that introduced it.
     @inlinable
@@ -131,7 +133,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents, .plainLocale, .proxyLanes:
+            .countedExtents, .plainLocale, .proxyLanes, .proxyTickets:
             10
         }
     }
