@@ -28,6 +28,7 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "set /* a /* b */ */ -- c\n app.x = 1", "select pg_catalog.set_config('app.x', $1, false)",
         "select current_setting('app.x'::text, true)", "execute 'select set_config(''app.x'', ''1'', false)'",
         "execute E'\\nset app.x = ' || quote_literal(v)", "execute 'set app.x ' || '= 4'",
+        "do $$ begin execute 'select 1; s' || 'et app' || '.x = 1'; end $$",
     ])
     func aNameIsFound(sql: String) { #expect(self.names(in: sql) == ["app.x"]) }
 
@@ -37,6 +38,7 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "execute format('SET app.%I = 1', k)", "if op = 'UPDATE' then execute 'SET app.k_' || n; end if",
         "set U&\"app.\\0078\" = 1", "set app.a$b = 1", "set app.é = 1",
         "do $$ declare q text; begin select sql into q from jobs; execute q; end $$",
+        "do $$ begin execute format(E'-- the tenant\\nSET app.%I = 1', k); end $$",
         "DO LANGUAGE plpgsql 'begin execute (table jobs); end'", "select query_to_xml($1, true, true, '')",
         (0...SettingNames.maxNames).map { "set a.n\($0) = 1;" }.joined(),
     ])
@@ -73,6 +75,10 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "execute format('select ' || e, 1)", "return query execute sql", "x := '--'; execute sql",
         "x := E'\\''; execute sql; x := E'\\''", "execute 'select ' || tg_argv[0]", "execute replace('a', 'a', e)",
         "perform set_config(name, 'v', false)", "execute format('set app.%I = 1', name)", "x := $a$ no end",
+        "execute format('-- the tenant\n set app.%I = 1', k)", "execute format('/* update it */ set %I = 1', k)",
+        "execute 'analyze t; ' || 'set app.' || quote_ident(k) || ' = 1'",
+        "execute 'select 1;' || ' set session ' || quote_ident(k) || ' = 1'", "execute format('reset app.%I', k)",
+        "execute format('do %L', code)",
     ])
     func dataThatRunsAsSQLIsNoticed(statement: String) { #expect(self.isDoubtful(statement)) }
 
@@ -81,6 +87,8 @@ private func ready(_ status: Unicode.Scalar) -> PostgresMessage {
         "execute 'insert into ' || quote_ident(t || '_log') || $q$ select ($1).* $q$ using new",
         "execute 'analyze ' || tg_relid::regclass", "for r in execute 'select '\n'1' loop null; end loop",
         "raise 'name is not set'; execute format('create table %I ()', name)", "raise 'cannot execute %', name",
+        "execute format('set local app.%I = 1; set role %I; update %I set %I = 1', k, r, t, c)",
+        "execute format('set search_path = %I', s)",
         "-- execute it \(String(repeating: "now ", count: 500))\n grant execute on function f to public",
     ])
     func aFixedCommandIsHarmless(statement: String) { #expect(!self.isDoubtful(statement)) }

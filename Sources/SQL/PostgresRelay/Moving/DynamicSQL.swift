@@ -1,7 +1,7 @@
 /// Finds code that runs data as SQL. Such data may set a custom setting whose name is in no text that a node sees.
 ///
-/// A command is *fixed* if it consists of constants, and of names and values that are put in quotes. `SettingNames` then reads
-/// all that the command can do.
+/// A command is *fixed* if it consists of constants, and of names and values that are put in quotes. A `FixedCommand` then shows
+/// all that the command can do. Each function here returns incomplete names for a command that is not fixed.
 enum DynamicSQL {
     private static let quotingFunctions: Set = ["quote_ident", "quote_literal", "quote_nullable"]
     /// They are names from the catalog, or keywords.
@@ -14,37 +14,47 @@ enum DynamicSQL {
         .symbol(";"), .symbol(","), .symbol(")"), .word("into"), .word("using"), .word("loop"),
     ]
 
-    /// Whether this body in PL/pgSQL has an `EXECUTE` whose command is not fixed.
-    static func runsData(inBody body: [UInt8]) -> Bool {
+    /// The settings that the `EXECUTE` statements of this body in PL/pgSQL may set.
+    static func settings(inBody body: [UInt8]) -> SettingNames {
+        var names = SettingNames()
         var cursor = SQLCursor(body[...], maxGapBytes: body.count)
-        while let token = cursor.takeToken() {
-            if token == .word("execute"), Self.runsData(afterExecute: &cursor) { return true }
+        while names.isComplete, let token = cursor.takeToken() {
+            if token == .word("execute") { names.add(Self.settings(afterExecute: &cursor)) }
         }
-        return cursor.isLost
+        if cursor.isLost { names.giveUp() }
+        return names
     }
 
-    static func runsData(afterExecute cursor: inout SQLCursor) -> Bool {
-        if let next = cursor.nextToken, Self.otherUses.contains(next) { return false }
-        return !Self.takeFixedCommand(&cursor)
+    static func settings(afterExecute cursor: inout SQLCursor) -> SettingNames {
+        if let next = cursor.nextToken, Self.otherUses.contains(next) { return SettingNames() }
+        return Self.settings(ofCommandAt: &cursor)
     }
 
-    /// Returns whether the expression that is next is a fixed command.
-    static func takeFixedCommand(_ cursor: inout SQLCursor) -> Bool {
+    /// The settings that the command may set whose expression is next.
+    static func settings(ofCommandAt cursor: inout SQLCursor) -> SettingNames {
+        Self.takeFixedCommand(&cursor)?.settings ?? .unknown
+    }
+
+    private static func takeFixedCommand(_ cursor: inout SQLCursor) -> FixedCommand? {
+        var text: [UInt8] = []
         repeat {
-            guard Self.takeFixedPiece(&cursor) else { return false }
+            guard let piece = Self.takeFixedPiece(&cursor) else { return nil }
+            text += piece
             cursor.take(.symbol(":"), .symbol(":"), .word("regclass"))
             cursor.take(.symbol(":"), .symbol(":"), .word("text"))
         } while cursor.take(.symbol("|"), .symbol("|"))
-        return cursor.nextToken.map(Self.commandEnds.contains) ?? false
+        guard let next = cursor.nextToken, Self.commandEnds.contains(next) else { return nil }
+        return FixedCommand(text: text)
     }
 
-    private static func takeFixedPiece(_ cursor: inout SQLCursor) -> Bool {
-        if Self.takeConstant(&cursor) != nil { return true }
+    private static func takeFixedPiece(_ cursor: inout SQLCursor) -> [UInt8]? {
+        if let constant = Self.takeConstant(&cursor) { return constant }
         cursor.take(.word("pg_catalog"), .symbol("."))
-        guard case .word(let word) = cursor.takeToken() else { return false }
-        guard cursor.take(.symbol("(")) else { return Self.triggerVariables.contains(word) }
-        let isQuoting = word == "format" ? Self.takeQuotingFormat(&cursor) : Self.quotingFunctions.contains(word)
-        return isQuoting && Self.takeRestOfCall(&cursor)
+        guard case .word(let word) = cursor.takeToken() else { return nil }
+        guard cursor.take(.symbol("(")) else { return Self.triggerVariables.contains(word) ? [.unknownText] : nil }
+        guard word == "format" || Self.quotingFunctions.contains(word) else { return nil }
+        let piece = word == "format" ? Self.takeQuotingFormat(&cursor) : [.unknownText]
+        return Self.takeRestOfCall(&cursor) ? piece : nil
     }
 
     /// PostgreSQL joins strings that follow each other.
@@ -57,15 +67,20 @@ enum DynamicSQL {
         return constant
     }
 
-    /// Returns whether the first argument of `format` is a constant without `%s`.
-    private static func takeQuotingFormat(_ cursor: inout SQLCursor) -> Bool {
-        guard var rest = Self.takeConstant(&cursor)?[...] else { return false }
+    /// Returns what `format` makes of its first argument, if that is a constant without `%s`.
+    private static func takeQuotingFormat(_ cursor: inout SQLCursor) -> [UInt8]? {
+        guard var rest = Self.takeConstant(&cursor)?[...] else { return nil }
         cursor.take(.symbol(":"), .symbol(":"), .word("text"))
-        while let percent = rest.firstIndex(of: UInt8(ascii: "%")) {
-            rest = rest[percent...].dropFirst().drop(while: "0123456789$-*".utf8.contains)
-            guard let type = rest.popFirst(), "IL%".utf8.contains(type) else { return false }
+        guard cursor.nextToken == .symbol(",") || cursor.nextToken == .symbol(")") else { return nil }
+        let percent = UInt8(ascii: "%")
+        var text: [UInt8] = []
+        while let at = rest.firstIndex(of: percent) {
+            text += rest[..<at]
+            rest = rest[at...].dropFirst().drop(while: "0123456789$-*".utf8.contains)
+            guard let type = rest.popFirst(), "IL%".utf8.contains(type) else { return nil }
+            text.append(type == percent ? percent : .unknownText)
         }
-        return cursor.nextToken == .symbol(",") || cursor.nextToken == .symbol(")")
+        return text + rest
     }
 
     /// Returns whether the closing parenthesis was in sight.

@@ -3,7 +3,7 @@ struct SQLCursor {
     enum Token: Equatable {
         /// In lower case.
         case word(String)
-        /// Without its outer quotes.
+        /// Its value. An escape by number is `UInt8.unknownText`.
         case string(ArraySlice<UInt8>)
         case quotedName
         case symbol(Unicode.Scalar)
@@ -24,6 +24,7 @@ struct SQLCursor {
     }
 
     var isAtEnd: Bool { self.rest.isEmpty }
+    var hasUnknownText: Bool { self.rest.contains(.unknownText) }
     func isAt(_ text: String) -> Bool { self.rest.starts(with: text.utf8) }
     func isAt(oneOf bytes: String) -> Bool { self.rest.first.map(bytes.utf8.contains) ?? false }
 
@@ -87,19 +88,31 @@ struct SQLCursor {
     }
 
     private mutating func takeQuoted(hasEscapes: Bool) -> ArraySlice<UInt8>? {
-        let text = self.rest.dropFirst()
         let quote = self.rest.removeFirst()
+        var value: ArraySlice<UInt8> = []
         while let byte = self.rest.popFirst() {
-            let isEscape = hasEscapes && byte == UInt8(ascii: "\\")
-            let isDoubled = byte == quote && self.rest.first == quote
-            if isEscape || isDoubled {
-                self.rest = self.rest.dropFirst()
-            } else if byte == quote {
-                return text.dropLast(self.rest.count + 1)
+            if hasEscapes, byte == UInt8(ascii: "\\"), let letter = self.rest.popFirst() {
+                value.append(Self.meaning(ofEscape: letter))
+            } else if byte != quote {
+                value.append(byte)
+            } else if self.rest.first == quote {
+                value.append(self.rest.removeFirst())
+            } else {
+                return value
             }
         }
         self.loseTrack()
         return nil
+    }
+
+    private static func meaning(ofEscape letter: UInt8) -> UInt8 {
+        switch Unicode.Scalar(letter) {
+        case "n": UInt8(ascii: "\n")
+        case "r": UInt8(ascii: "\r")
+        case "t", "f": UInt8(ascii: " ")
+        case "0"..."7", "x", "u", "U": .unknownText
+        default: letter
+        }
     }
 
     /// Such as `$$` or `$body$`, if one is next.
@@ -185,6 +198,9 @@ struct SQLCursor {
 }
 
 extension UInt8 {
+    /// Stands for text that is only known when the code runs. It counts as a letter, and is no part of any text in UTF-8.
+    static let unknownText: UInt8 = 0xff
+
     var lowered: UInt8 { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(self) ? self | 0x20 : self }
     var isGap: Bool { self == UInt8(ascii: " ") || (UInt8(ascii: "\t")...UInt8(ascii: "\r")).contains(self) }
 

@@ -35,8 +35,21 @@ package struct SettingNames: Sendable {
     package private(set) var isComplete = true
     private var context = Context()
     private var pending: [UInt8] = []
+    /// The text is a `FixedCommand`. A command within that is not read, which bounds the work.
+    private var isInCommand = false
+
+    static let unknown = {
+        var names = SettingNames()
+        names.giveUp()
+        return names
+    }()
 
     package init() {}
+
+    init(inCommand text: [UInt8]) {
+        self.isInCommand = true
+        self.scan(text[...], isLast: true)
+    }
 
     package mutating func giveUp() {
         self.isComplete = false
@@ -109,13 +122,15 @@ package struct SettingNames: Sendable {
         var cursor = start
         self.context.hasExecute = true
         self.context.expectsClause = false
-        if self.context.isInBlock, DynamicSQL.runsData(afterExecute: &cursor) { self.giveUp() }
+        guard self.context.isInBlock else { return }
+        self.add(self.isInCommand ? .unknown : DynamicSQL.settings(afterExecute: &cursor))
     }
 
     /// The function runs its first argument.
     private mutating func readCallWithQuery(_ start: SQLCursor) {
         var cursor = start
-        if cursor.takeOpeningParenthesis(), !DynamicSQL.takeFixedCommand(&cursor) { self.giveUp() }
+        guard cursor.takeOpeningParenthesis() else { return }
+        self.add(self.isInCommand ? .unknown : DynamicSQL.settings(ofCommandAt: &cursor))
     }
 
     private mutating func readSet(_ start: SQLCursor) {
@@ -157,6 +172,8 @@ package struct SettingNames: Sendable {
     /// Ignores a name that is not of a custom setting.
     mutating func insert(_ name: [UInt8]) {
         guard name.dropLast().contains(UInt8(ascii: ".")), name.last != UInt8(ascii: ".") else { return }
+        // The command itself judges a name that is computed.
+        if self.isInCommand, name.contains(.unknownText) { return }
         guard name.count <= Self.maxNameBytes, name.allSatisfy({ $0 < 0x80 }) else { return self.giveUp() }
         self.names.insert(String(decoding: name.map(\.lowered), as: UTF8.self))
         if self.names.count > Self.maxNames { self.giveUp() }

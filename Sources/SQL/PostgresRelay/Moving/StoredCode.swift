@@ -24,8 +24,10 @@ package struct StoredCode: Sendable {
         let body = exchange(&self.body, with: [])
         var own = SettingNames()
         own.scan(body[...], isLast: true)
+        let executed = body.count > Self.maxBodyBytes ? .unknown : DynamicSQL.settings(inBody: body)
         if own.isComplete { self.names.add(own) }
-        guard !own.isComplete || body.count > Self.maxBodyBytes || DynamicSQL.runsData(inBody: body) else { return }
+        if executed.isComplete { self.names.add(executed) }
+        guard !own.isComplete || !executed.isComplete else { return }
         guard self.doubtfulFunctions.count < Self.maxDoubtfulFunctions else { return self.names.giveUp() }
         self.doubtfulFunctions.append(function)
     }
