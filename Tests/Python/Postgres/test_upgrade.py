@@ -419,6 +419,31 @@ def test_a_dry_run_names_the_functions_of_materialized_views_and_statistics(clus
 
 
 @with_newer
+def test_a_dry_run_follows_the_views_policies_and_operators_that_a_function_names(cluster):
+    shop = old_space(cluster, "--copies=1")
+    shop.run("""insert into t values (1);
+        create function viewed() returns int language sql as 'select 1 from t';
+        create function guarding() returns bool language sql as 'select true from t';
+        create function operating(int, int) returns int language sql as 'select 1 from t';
+        create function unused() returns int language sql as 'select 1 from t';
+        create view "Inner View" as select viewed() as n; create view spare as select unused();
+        create operator ### (function = operating, leftarg = int, rightarg = int);
+        create table guarded as select 1 as m; create policy everyone on guarded using (guarding());
+        alter table guarded enable row level security, force row level security;
+        create function outermost() returns int language sql
+          as 'select n operator(public.###) m from public."Inner View", public.guarded';
+        create materialized view report as select outermost()""")
+    repairs = [obstacle.rpartition(": ")[2] for obstacle in outcome(begin(shop, "--dry-run"))["obstacles"]]
+    needy = ["guarding()", "operating(integer,integer)", "viewed()"]
+    assert [repair for repair in repairs if "outermost" not in repair] == [
+        f"ALTER FUNCTION public.{name} SET search_path = public" for name in needy
+    ]
+    shop.run(";".join(repairs))
+    upgrade(shop)
+    shop.run("refresh materialized view report")
+
+
+@with_newer
 def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
     shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")
     shop.run("create view outdated as select checkpoints_timed from pg_stat_bgwriter; create table odd (f regproc)")

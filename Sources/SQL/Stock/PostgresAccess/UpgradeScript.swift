@@ -48,8 +48,20 @@ package enum UpgradeScript {
           AND NOT EXISTS (SELECT FROM unnest(p.proconfig) setting WHERE setting ~* '^search_path=')
         """
 
-    /// The objects that each index, statistics object and materialized view uses, directly or through views, operators and
-    /// other functions. `analyzed` is the table whose `ANALYZE` uses them.
+    /// The functions, relations and operators that the source of the function `(class, id)` names with a schema. PostgreSQL
+    /// records no dependency for them. A name without a schema makes that function an obstacle itself.
+    private static let namedInSource = """
+        SELECT named.* FROM pg_proc p, regexp_matches(p.prosrc,
+            '[.][[:space:]]*(?:"([^"]+)"|([[:alnum:]_$]+)|([-+*/<>=~!@#%^&|`?]+))[[:space:]]*([(]?)', 'g') word,
+          CAST(coalesce(word[1], lower(word[2]), word[3]) AS name) AS spelling, LATERAL (
+            SELECT tableoid, oid FROM pg_proc WHERE proname = spelling AND word[4] = '('
+            UNION ALL SELECT tableoid, oid FROM pg_class WHERE relname = spelling AND relkind <> 'm'
+            UNION ALL SELECT tableoid, oid FROM pg_operator WHERE oprname = spelling) named
+          WHERE (p.tableoid, p.oid) = (class, id) AND named.oid >= 16384
+        """
+
+    /// The objects that each index, statistics object and materialized view uses, directly or through views, policies, operators
+    /// and other functions. `analyzed` is the table whose `ANALYZE` uses them.
     private static let usedWithoutPath = """
         used (subject, analyzed, class, id) AS (
           SELECT pg_describe_object(c.tableoid, c.oid, 0), indrelid, c.tableoid, c.oid
@@ -61,9 +73,9 @@ package enum UpgradeScript {
                 AND refclassid = ANY ('{pg_class, pg_proc, pg_operator}'::regclass[])
               UNION ALL SELECT tableoid, oid FROM pg_rewrite
                 WHERE class = 'pg_class'::regclass AND ev_class = id AND ev_type = '1'
-              UNION ALL SELECT callee.tableoid, callee.oid
-                FROM pg_proc p, regexp_matches(lower(p.prosrc), '[.]"?([[:alnum:]_]+)"?[[:space:]]*[(]', 'g') word, pg_proc callee
-                WHERE (p.tableoid, p.oid) = (class, id) AND callee.proname = word[1]::name) further
+              UNION ALL SELECT policy.tableoid, policy.oid FROM pg_policy policy JOIN pg_class c ON c.oid = polrelid
+                WHERE (c.tableoid, c.oid) = (class, id) AND relforcerowsecurity AND polcmd IN ('r', '*')
+              UNION ALL \(Self.namedInSource)) further
             WHERE class <> 'pg_proc'::regclass OR (SELECT \(Self.borrowsPath) FROM pg_proc p WHERE p.oid = id))
         """
 
