@@ -64,6 +64,28 @@ def test_a_source_keeps_its_meaning(twins, addresses):
         assert comparison.expected.code == comparison.found.code == code, str(comparison)
 
 
+@pytest.mark.parametrize(
+    "moment",
+    [
+        "'2024-01-01 20:00'::timestamptz(0)",
+        "CAST('2024-01-01 20:00:00.26' AS timestamptz(1))",
+        "timestamptz(3) '2024-01-01 20:00'",
+        "('{2024-01-01 20:00}'::timestamptz[])[1]",
+    ],
+)
+def test_a_moment_stays_the_one_that_its_author_meant(twins, addresses, moment):
+    table = f"""CREATE TABLE t (at timestamptz, made timestamptz DEFAULT ({moment}),
+        late bool GENERATED ALWAYS AS (at > {moment}) STORED)"""
+    twins.prepare("SET TIME ZONE 'Asia/Tokyo'", table, f"CREATE VIEW v AS SELECT {moment} AS value")
+    probes = ["INSERT INTO t (at) VALUES ('2024-01-01 12:00+00')", "SELECT * FROM t, v"]
+    meant = twins.compare(*probes)
+    assert meant.verdict == Verdict.SAME, str(meant)
+    assert obstacles(twins.embedded) == []
+    assert not twins.postgres.run("DROP VIEW v; DROP TABLE t").code
+    load_dump(addresses)
+    assert twins.postgres.attempt(probes).rows == meant.expected.rows
+
+
 def test_a_dump_has_the_listed_columns_of_views(twins, addresses):
     statements = [
         "CREATE SCHEMA app",
@@ -82,11 +104,13 @@ def test_a_view_that_groups_by_a_key_loads(twins, addresses):
         "INSERT INTO a VALUES (1, 'Ada', 'Rome'), (2, 'Ada', 'Oslo')",
         "CREATE VIEW named AS SELECT name, count(*) FROM a GROUP BY id ORDER BY town",
         "CREATE VIEW starred AS SELECT * FROM (SELECT x.*, count(*) FROM a x, a y GROUP BY x.id) counted",
+        "CREATE VIEW nested AS SELECT (SELECT count(*) FROM a b WHERE b.town = a.town) FROM a GROUP BY id",
+        "CREATE VIEW rolled AS SELECT name, town, count(*) FROM a GROUP BY id, ROLLUP (town)",
     ]
     assert not twins.embedded.run(*statements).code
     assert obstacles(twins.embedded) == []
     load_dump(addresses)
-    assert twins.compare("SELECT * FROM named, starred").verdict == Verdict.SAME
+    assert twins.compare("SELECT * FROM named, starred, nested, rolled").verdict == Verdict.SAME
 
 
 def test_a_dump_keeps_the_methods_and_orders_of_indexes(twins, addresses):
@@ -95,6 +119,7 @@ def test_a_dump_keeps_the_methods_and_orders_of_indexes(twins, addresses):
         "USING gin ((data -> 'tags'))",
         "USING hash (name)",
         "(data)",
+        "((data -> 'size'))",
         "(id, name DESC)",
         "(name text_pattern_ops DESC NULLS LAST, lower(name) NULLS FIRST) WHERE id > 0",
     ]
@@ -147,6 +172,7 @@ def test_a_source_follows_renamed_columns_and_tables(twins, addresses):
         ("CREATE VIEW v AS SELECT ifnull(name, '') FROM t", "view v"),
         ("CREATE VIEW v AS SELECT id FROM t; ALTER TABLE t RENAME TO u", "view v"),
         ("CREATE VIEW v AS SELECT * FROM t; ALTER TABLE t ADD more int", "view v"),
+        ("CREATE TABLE j (id int PRIMARY KEY, data json); CREATE VIEW v AS SELECT data FROM j GROUP BY id", "view v"),
         ("CREATE TABLE own (id INTEGER PRIMARY KEY, name TEXT) STRICT", "column id of own"),
     ],
 )

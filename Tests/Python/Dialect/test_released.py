@@ -21,6 +21,7 @@ DERIVED = [
         stored bool GENERATED ALWAYS AS (data @> '{"role": "admin"}') STORED)""",
     """ALTER TABLE member ADD added bool GENERATED ALWAYS AS (data @> '{"role": "admin"}') STORED""",
     "CREATE INDEX by_data ON member USING gin (data)",
+    "CREATE INDEX by_role ON member USING gin ((data -> 'role'))",
     *(f"CREATE INDEX ON member ({column})" for column in ("ip", "stored", "added")),
     """INSERT INTO member VALUES (1, '{"role": ["admin"]}', '10.0.0.1/32'), (2, '{"role": "admin"}', '10.0.0.2')""",
     """CREATE MATERIALIZED VIEW admins AS SELECT id FROM member WHERE data @> '{"role": "admin"}'""",
@@ -75,7 +76,8 @@ def test_definitions_survive_an_upgrade(tmp_path):
         for column in ("ip", "home"):
             plan = embedded.run(f"EXPLAIN SELECT id FROM member WHERE {column} = '10.0.0.1'").rows
             assert "SEARCH member USING INDEX" in str(plan), column
-        assert "USING gin" in str(embedded.run("SELECT pg_get_indexdef('by_data'::regclass)").rows)
+        for index in ("by_data", "by_role"):
+            assert "USING gin" in str(embedded.run(f"SELECT pg_get_indexdef('{index}'::regclass)").rows), index
         assert embedded.run("PRAGMA integrity_check").rows == [("ok",)]
         assert embedded.run("SELECT object FROM kintsugi.obstacles").rows == [("view allowed",), ("view starred",)]
         assert not embedded.run("DROP VIEW allowed, starred").code

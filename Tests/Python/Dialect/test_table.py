@@ -132,3 +132,10 @@ def test_an_ordinary_index_serves_a_comparison_of_addresses(twins):
         assert twins.compare(query).verdict == Verdict.SAME
         assert "SEARCH visit USING INDEX" in str(twins.embedded.run(f"EXPLAIN {query}").rows)
     twins.prepare("ALTER TABLE visit DROP host")
+
+
+def test_angles_and_deviations_have_the_last_digits_of_postgres(twins):
+    numbers = "(SELECT (n * 1.234567891 + 1e9)::float8 AS x FROM generate_series(1, 50) n) numbers"
+    for columns in ("radians(x)::text, degrees(x)::text", "stddev_pop(x)::text, var_samp(x)::text"):
+        comparison = twins.compare(f"SELECT {columns} FROM {numbers}")
+        assert comparison.verdict == Verdict.SAME, str(comparison)

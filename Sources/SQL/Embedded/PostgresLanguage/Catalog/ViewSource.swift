@@ -69,10 +69,24 @@ extension Translator {
     func noteMoment(_ value: Expression, of node: Node) {
         guard self.definesSchema || self.storesQuery, !self.zone.isUTC else { return }
         let constant = node.cast.arg ?? node
-        guard constant.constantText != nil else { return }
-        let stored = value.type == .timestamptz ? content(ofLiteral: value.sql) : nil
-        // Infinity is the same everywhere.
-        self.fixedMoments[constant] = stored?.first?.isNumber == true ? stored.map { $0 + "+00" } : nil
+        guard let text = constant.constantText else { return }
+        self.fixedMoments[constant] = value.type.flatMap { self.withOffset(text, as: $0) }
+    }
+
+    /// A constant's value in a spelling that means the same in every time zone. Nil if its own spelling does.
+    private func withOffset(_ text: String, as type: PostgresType) -> String? {
+        guard type.kind == .timestamptz || type.kind == .timetz else { return nil }
+        if type.isArray {
+            guard let elements = try? ArrayText.decode(text) else { return nil }
+            let element = PostgresType(type.kind)
+            return ArrayText.encode(elements.map { $0.map { self.withOffset($0, as: element) ?? $0 } })
+        }
+        guard case .text(let stored) = try? Constant(text, as: PostgresType(type.kind), in: self.zone) else {
+            return nil
+        }
+        // Infinity has no offset, and a stored time of day has its own.
+        let isInUTC = type.kind == .timestamptz && stored.first?.isNumber == true
+        return isInUTC ? stored + "+00" : stored
     }
 
     /// Writes those moments into the tree while `body` runs, as a source is read in other time zones.

@@ -8,7 +8,7 @@ package enum IndexNotes {
     static let optionsMark = "/* WITH "
     private static let usualMethod = "btree"
 
-    /// - Parameter types: of the keys that are columns.
+    /// - Parameter types: of the keys.
     static func note(method: String, for types: [PostgresType]) -> String {
         guard method != self.usualMethod || types.contains(where: self.isContainer) else { return "" }
         return self.comment(self.methodMark, identifier(method))
@@ -30,13 +30,14 @@ package enum IndexNotes {
     }
 
     /// Release 0.9.0 kept no method. Its indexes on documents and arrays are shown as GIN, which takes values of any size.
-    package static func method(of name: String, on table: Schema.Table?) -> String {
-        guard let table, let index = table.indexes[name] else { return self.usualMethod }
+    package static func method(of name: String, on tableName: String, in schema: Schema) -> String {
+        guard let index = schema.tables[tableName]?.indexes[name] else { return self.usualMethod }
         if index.definition.containsExactly(self.methodMark) {
             let comments = SQLPiece.all(in: index.definition).filter { $0.kind == .comment }.map(\.text)
             if let method = self.content(after: self.methodMark, among: comments) { return method }
         }
-        let areContainers = index.columns.allSatisfy { table.column($0).map { self.isContainer($0.type) } ?? false }
+        let types = IndexDefinition(index.definition, of: tableName)?.keyTypes(in: schema) ?? [nil]
+        let areContainers = types.allSatisfy { $0.map(self.isContainer) ?? false }
         let isSorted =
             index.definition.hasPrefix("CREATE UNIQUE ") || SQLPiece.code(of: index.definition, contains: " DESC")
         return areContainers && !isSorted && index.constraint == nil ? "gin" : self.usualMethod

@@ -97,5 +97,6 @@ struct Obstacles {
             return self.add(object, "its stored source may no longer mean what it runs: create it again")
         }
         self.add(object, translation.warnings.first)
+        self.add(object, DependentColumns.obstacle(in: Schema.query(ofView: view.definition), of: self.schema))
     }
 }

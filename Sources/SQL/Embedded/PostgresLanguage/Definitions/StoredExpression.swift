@@ -12,6 +12,12 @@ package struct StoredExpression: Hashable {
         case generated(PostgresType)
     }
 
+    private struct Translation {
+        let sql: String
+        let type: PostgresType?
+        let warnings: [String]
+    }
+
     let table: String
     let role: Role
     /// As SQLite keeps it.
@@ -36,6 +42,11 @@ package struct StoredExpression: Hashable {
             return "it is stored without its source, or in SQLite's dialect: define it again"
         }
         return self.translation(of: source, in: schema)?.warnings.first
+    }
+
+    /// Nil if its source is not certain.
+    func type(in schema: Schema) -> PostgresType? {
+        self.source(in: schema).flatMap { self.translation(of: $0, in: schema)?.type }
     }
 
     private func source(in schema: Schema) -> String? {
@@ -83,25 +94,22 @@ package struct StoredExpression: Hashable {
         return nil
     }
 
-    private func translation(of source: String, in schema: Schema, checksOverflow: Bool = false)
-        -> (sql: String, warnings: [String])?
-    {
-        try? PostgresLanguage.parse("SELECT WHERE " + source) { root -> (sql: String, warnings: [String])? in
+    private func translation(of source: String, in schema: Schema, checksOverflow: Bool = false) -> Translation? {
+        try? PostgresLanguage.parse("SELECT WHERE " + source) { root -> Translation? in
             guard let node = try root.asSelect.where_clause, let table = schema.tables[self.table] else { return nil }
             let translator = Translator(schema, in: .utc)
             translator.definesSchema = true
             translator.checksOverflow = checksOverflow
             let columns = table.columns.map { OutputColumn(name: $0.name, type: $0.type.withoutPrecision) }
             translator.scopes = [[Translator.Relation(name: self.table, columns: columns)]]
-            let sql =
+            let value =
                 switch self.role {
-                case .condition: try translator.truth(node).sql
-                case .key: try translator.expression(node).sql
-                case .defaultValue(let type): try translator.defaultValue(node, type)
-                case .generated(let type):
-                    try translator.coerce(translator.expression(node, expecting: type), to: type).sql
+                case .condition: try translator.truth(node)
+                case .key: try translator.expression(node)
+                case .defaultValue(let type): Expression(try translator.defaultValue(node, type), type)
+                case .generated(let type): try translator.coerce(translator.expression(node, expecting: type), to: type)
                 }
-            return (sql, translator.gate.warnings)
+            return Translation(sql: value.sql, type: value.type, warnings: translator.gate.warnings)
         }
     }
 
@@ -124,24 +132,26 @@ package struct StoredExpression: Hashable {
 /// The text that SQLite keeps of an index, taken apart.
 package struct IndexDefinition {
     private enum Key {
-        case column(String)
-        /// With what follows it, such as its direction.
+        /// Each with what follows it, such as its direction.
+        case column(String, String)
         case expression(StoredExpression, String)
     }
 
+    private let table: String
     private let keys: [Key]
     private let condition: StoredExpression?
 
     package init?(_ sql: String, of table: String) {
         let tokens = TableDefinition.tokens(sql).drop { !$0.startsExactly(with: "(") }
         guard let list = tokens.first else { return nil }
+        self.table = table
         self.keys = TableDefinition.tokens(TableDefinition.inner(list)).split(separator: ",").map { key in
             let hasDirection = ["ASC", "DESC"].contains(key.last?.uppercased())
             let value = key.dropLast(hasDirection ? 1 : 0).filter { !$0.startsExactly(with: "/*") }
             let options = IndexNotes.options(among: Array(key)) ?? (hasDirection ? key.last : nil)
             let ending = options.map { " " + $0 } ?? ""
             guard value.count > 1 || value.first?.startsExactly(with: "(") == true else {
-                return .column(identifier(TableDefinition.plain(value.first ?? "")) + ending)
+                return .column(TableDefinition.plain(value.first ?? ""), ending)
             }
             let text = value.count == 1 ? TableDefinition.inner(value[0]) : value.joined(separator: " ")
             return .expression(StoredExpression(text, as: .key, of: table), ending)
@@ -160,11 +170,21 @@ package struct IndexDefinition {
         return found
     }
 
+    /// Nil for a key whose type is not known.
+    func keyTypes(in schema: Schema) -> [PostgresType?] {
+        self.keys.map { key in
+            switch key {
+            case .column(let name, _): schema.tables[self.table]?.column(name)?.type
+            case .expression(let expression, _): expression.type(in: schema)
+            }
+        }
+    }
+
     /// In the form from which the catalog takes its parts.
     package func text(showing shown: (StoredExpression) -> String) -> String {
         let keys = self.keys.map { key in
             switch key {
-            case .column(let text): text
+            case .column(let name, let direction): identifier(name) + direction
             case .expression(let expression, let direction): "(\(shown(expression)))\(direction)"
             }
         }

@@ -54,7 +54,10 @@ extension Translator {
                 base.length = nil
                 base.scale = nil
                 let constant = try self.value(text, as: base)
-                return type.length == nil ? constant : self.cast(Expression(constant.sql, nil), to: type)
+                guard type.length != nil else { return constant }
+                // The constant is in UTC by now. Without its type, the cast would read it in the session's zone again.
+                let isMoment = type.kind == .timestamptz && self.isZoned
+                return self.cast(isMoment ? constant : Expression(constant.sql, nil), to: type)
             }
             if let text = cast.arg.constantText, type.isTextual, type.length != nil {
                 return Expression(try Constant.text(text).cast(to: type).sql, type)

@@ -470,15 +470,19 @@ extension Translator {
         defer { self.scopes.removeLast() }
         _ = try self.table(statement.relation.pointee, isTarget: true)
         var names: [String] = []
+        var types: [PostgresType] = []
         let parts = try list(statement.index_params, statement.n_index_params).map { node in
             let element = node.indexElement
             names.append(element.expr == nil ? text(element.name) : "expr")
-            let expression = try element.expr.map { self.sourced(try self.expression($0).sql, from: $0) }
+            let value = try element.expr.map { try self.expression($0) }
+            if let type = value?.type ?? self.schema.tables[table]?.column(text(element.name))?.type {
+                types.append(type)
+            }
+            let expression = value.map { self.sourced($0.sql, from: element.expr) }
             let sql = expression.map { "(\($0))" } ?? quoted(text(element.name))
             let note = self.schema.isCurrent ? IndexNotes.note(options: element) : ""
             return note + sql + (element.ordering == PG_QUERY__SORT_BY_DIR__SORTBY_DESC ? " DESC" : "")
         }
-        let types = names.compactMap { self.schema.tables[table]?.column($0)?.type }
         let method = self.schema.isCurrent ? IndexNotes.note(method: text(statement.access_method), for: types) : ""
         let given = text(statement.idxname)
         let taken = Set(self.schema.tables.values.flatMap(\.indexes.keys))

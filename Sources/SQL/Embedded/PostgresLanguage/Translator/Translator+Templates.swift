@@ -43,6 +43,12 @@ extension Translator {
             return Expression(Self.filled(template.sql, arguments), template.type ?? arguments.first?.type)
         }
         switch name {
+        // The functions of these names round otherwise than PostgreSQL. They stay for stored definitions.
+        case "radians" where nodes.count == 1 && !self.writesLegacyForms,
+            "degrees" where nodes.count == 1 && !self.writesLegacyForms:
+            let angle = self.cast(try self.expression(nodes[0], expecting: .float8), to: .float8)
+            let radiansPerDegree = Expression("\(Double.pi / 180)", .float8)
+            return self.real(name == "radians" ? "*" : "/", angle, radiansPerDegree, as: .float8)
         case _ where Self.reals.contains(name) && (1...2).contains(nodes.count):
             let arguments = try nodes.map { try self.expression($0, expecting: .float8) }
             let values = arguments.map { self.cast($0, to: .float8) }

@@ -234,7 +234,7 @@ final class Translator {
     var operands: [Node: [(expected: PostgresType?, result: Expression)]]?
     var gate = GateRecord()
     /// Nil unless `DependentColumns` asks for them.
-    var dependentColumns: DependentColumns.Names?
+    var dependentColumns: DependentColumns.Findings?
     /// See `noteMoment(_:of:)`.
     var fixedMoments: [Node: String] = [:]
     /// By the alias of a relation of the catalog in the innermost FROM: SQL for the names of the only tables that it needs.

@@ -20,7 +20,7 @@ final class DefinitionSources {
     }
 
     func method(ofIndex name: String, on table: String) -> String {
-        IndexNotes.method(of: name, on: self.schema.tables[table])
+        IndexNotes.method(of: name, on: table, in: self.schema)
     }
 
     func type(of column: String, in table: String) -> PostgresType {

@@ -39,12 +39,13 @@ extension Functions {
     }
 
     private static func deviation(_ name: String, _ numbers: [Double]) throws -> SQLValue {
-        // Welford's way loses nothing where the numbers are large and close to each other.
-        var (mean, squares) = (0.0, 0.0)
-        for (index, number) in numbers.enumerated() {
-            let difference = number - mean
-            mean += difference / Double(index + 1)
-            squares += difference * (number - mean)
+        // Youngs and Cramer's way copes with numbers that are large and close to each other, and rounds as PostgreSQL does.
+        var sum = numbers.first ?? 0
+        var squares = 0.0
+        for (count, number) in zip((2...).lazy.map(Double.init), numbers.dropFirst()) {
+            sum += number
+            let difference = number * count - sum
+            squares += difference * difference / (count * (count - 1))
         }
         if numbers.contains(where: { !$0.isFinite }) {
             return numbers.count > 1 || name.hasSuffix("_pop") ? .text("NaN") : .null
