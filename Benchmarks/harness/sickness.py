@@ -189,6 +189,16 @@ def stopped(pid: int) -> Iterator[None]:
         os.close(process)
 
 
+def starved(pid: int) -> contextlib.AbstractContextManager[None]:
+    """The process runs for only a moment at a time, as on an overloaded machine. The node may end it meanwhile."""
+
+    def pause() -> None:
+        with contextlib.suppress(ProcessLookupError), stopped(pid):
+            time.sleep(1)
+
+    return _repeating(pause, 0.001)
+
+
 def lose_wal(copy: Path, segment: str, offset: int) -> None:
     """Erases a stopped copy's WAL from that offset of that segment on, as a disk does that lies about its cache."""
     for path in (copy / "data/pg_wal").glob("?" * len(segment)):

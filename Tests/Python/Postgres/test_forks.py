@@ -10,7 +10,7 @@ import time
 import pytest
 
 from harness.nodes import NODES, eventually
-from harness.sickness import SEGMENT_BYTES, lose_wal
+from harness.sickness import SEGMENT_BYTES, lose_wal, replayer, starved
 
 POSITION = "select (pg_current_wal_insert_lsn() - '0/0')::bigint"
 
@@ -67,6 +67,21 @@ def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, sho
     for node in NODES:
         eventually("the rows", lambda node=node: shop.run_directly(node, "table t") == [1, 2])
     assert [inode(shop, node) for node in NODES] == inodes
+    assert [shop.postmaster(node) for node in (b, c)] == servers
+
+
+@pytest.mark.long
+def test_a_standby_that_reads_a_torn_record_slowly_is_not_restarted(cluster, shop):
+    a, b, c = shop.roles()
+    servers = [shop.postmaster(node) for node in (b, c)]
+    # Of two standbys with equal WAL, the first is promoted.
+    with starved(replayer(shop.path(c))):
+        tear_record(cluster, shop, 24, 8192)
+        eventually("the dropped record", lambda: "dropping a torn" in cluster.log(c))
+        eventually("the failover", lambda: shop.info().get("leader") == b)
+        shop.run("insert into t values (1)", b)
+    cluster.start(a)
+    shop.roles()
     assert [shop.postmaster(node) for node in (b, c)] == servers
 
 

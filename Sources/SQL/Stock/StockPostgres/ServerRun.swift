@@ -41,6 +41,8 @@ final class ServerRun {
     private static let startTimeout = Nanoseconds.seconds(30)
     private static let timelineTimeout = Nanoseconds.milliseconds(40)
     private static let retryTimeout = Nanoseconds.seconds(3)
+    /// A server that cannot write its log looks as if its attempt never ended.
+    private static let longestRetry = Nanoseconds.seconds(20)
     private static let starvationNotice = "waiting for WAL to become available"
 
     let process: ChildProcess
@@ -117,12 +119,21 @@ final class ServerRun {
     }
 
     /// Without a primary, it logs every `wal_retrieve_retry_interval` up to where it wants to read.
+    ///
+    /// Each attempt reads the whole record again, which can take long. So the wait goes on while the server works, until an
+    /// attempt that began after this call has ended.
     private func nextAwaitedPosition(atMost limit: LSN) -> LSN? {
         let logOffset = self.directory.logBytes
-        let keepWaiting = within(Self.retryTimeout) { self.process.isRunning }
+        let isEarly = within(Self.retryTimeout)
+        let keepWaiting = within(Self.longestRetry) { self.process.isRunning }
+        var activity = Stagnation<Int?>()
         while keepWaiting() {
-            let line = self.directory.logTail(after: logOffset).last { $0.contains(Self.starvationNotice) }
-            if let text = line?.fields(" ").last, let lsn = LSN(postgres: text), lsn <= limit { return lsn }
+            let notices = self.directory.logTail(after: logOffset).filter { $0.contains(Self.starvationNotice) }
+            if let text = notices.last?.fields(" ").last, let lsn = LSN(postgres: text), lsn <= limit { return lsn }
+            if !isEarly() {
+                let idleness = activity.note(self.process.replayActivity, now: .now)
+                guard notices.count < 2, idleness < Self.retryTimeout else { return nil }
+            }
             usleep(2000)
         }
         return nil
