@@ -212,6 +212,7 @@ extension Dialect {
         trunc: macaddr
         overlaps: timetz, timetz, timetz, timetz; timestamptz, time, timestamptz, time
         overlaps: timestamptz, time, timestamptz, timestamptz; timestamptz, timestamptz, timestamptz, time
+        overlaps: timestamptz, time, timestamptz, interval; timestamptz, interval, timestamptz, time
         width_bucket: anycompatible, anycompatiblearray
         substring: text, text, text
         length: bytea, text
