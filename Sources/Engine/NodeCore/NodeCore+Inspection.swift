@@ -93,6 +93,7 @@ extension NodeCore {
     /// The digest of the applied state, including its sessions. It is equal on all replicas at equal applied indexes,
     /// and nil while there is no complete state. O(sessions), and for the catalog O(state).
     package func stateDigest(_ id: GroupID) -> Hash128? {
+        // A state that is in the middle of an entry matches no index, so no other replica's digest could equal it.
         guard let group = self.table.groups[id], group.hasState, !group.isMidEntry else { return nil }
         return group.sessions.digest(
             with: group.machine, at: group.appliedTime, key: HashKey(self.configuration.cluster))
@@ -100,6 +101,7 @@ extension NodeCore {
 
     /// Answers a read from what is applied here, however old that is. Never for a client.
     package func localRead(_ command: UnsafeRawBufferPointer, in id: GroupID = .default) -> [UInt8] {
+        // A read must not see a part of an entry, or disturb a read that has paused.
         guard let group = self.table.groups[id], !group.isMidEntry, !group.isReadPaused else { return [] }
         var call = Call(index: group.appliedIndex, time: group.appliedTime, clock: group.appliedTime)
         _ = group.machine.read(command, &call)

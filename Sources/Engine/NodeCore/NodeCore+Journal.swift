@@ -8,6 +8,7 @@ extension NodeCore {
     /// One journal batch for all groups' writes of the turn.
     func gatherJournal() {
         defer { self.table.advanced.empty() }
+        // Most turns write nothing, and must not pay for a batch.
         let isDue =
             self.table.advanced.contains { $0.effects.awaitsJournal } || self.journal.hasUnsealed
             || !self.effects.records.isEmpty || self.effects.beginsSegment || self.state.scrub.hasRot
@@ -36,6 +37,7 @@ extension NodeCore {
                 awaiting.tickets.append((group.id, ticket))
                 group.effects.ticket = nil
             }
+            // These messages promise that something is durable, so they wait for the batch.
             for message in group.effects.sendAfterPersist where self.disks.isWorthKeeping(message) {
                 awaiting.messages.append((message.to.node, .replica(message)))
             }
@@ -56,6 +58,8 @@ extension NodeCore {
             return
         }
         if !isBatch, awaiting.messages.isEmpty, awaiting.tickets.isEmpty { return }
+        // Without records of its own, the turn's messages may still rest on writes in flight, so they wait for the
+        // newest batch.
         guard isBatch else { return self.journal.attachToNewest(awaiting) }
         self.journal.submit(awaiting)
         self.effects.journalTicket = awaiting.ticket
@@ -80,6 +84,7 @@ extension NodeCore {
                     }
                     continue
                 }
+                // Only now does a restart use the new snapshot, so only now may the older files go.
                 named.checkpoint.journalled(mark.index)
                 self.state.checkpoints.removeObsoleteSnapshots(of: named, below: mark.index)
             }

@@ -4,7 +4,9 @@ package import Replication
 /// Hands what comes from peers to the parts that it concerns.
 extension NodeCore {
     package func receive(_ message: PeerMessage, from member: MemberID) {
+        // A late message from a disk that another has since replaced under that node's number must not count.
         guard let at = self.roster.place(ofPeer: member.node), self.roster.peers[at].member == member else { return }
+        // A peer of another history could replace acknowledged writes with its own.
         if self.peerWatch.histories.ignores(message, from: member) { return }
         self.roster.peers[at].lastGood = self.now
         self.peerWatch.noteAnswer(message, from: at)
@@ -23,6 +25,8 @@ extension NodeCore {
             // The sender that a message names must be the member at the other end of the connection.
             guard message.from == member, message.to == self.configuration.me else { return }
             guard let group = self.table.wake(message.group) else { return self.follower.keepEarly(message) }
+            // After a start, the replica does not know which of its entries were agreed, and would let such an append
+            // replace them.
             guard !self.peerWatch.histories.landmarks.forbids(message, in: group) else { return }
             group.replica.receive(message, now: self.now, into: &group.effects)
         case .guest(let message):
@@ -32,6 +36,7 @@ extension NodeCore {
         case .forward(let forward):
             self.receiveForward(forward)
         case .forwarded(let id, let run, let asked, let through):
+            // An answer for another stream, or from a former leader, says nothing about what the present leader has.
             guard let group = self.table.entrance(id), run == group.origin.run, group.servedBy?.leader == member.node,
                 asked > 0
             else { return }
@@ -65,6 +70,7 @@ extension NodeCore {
         case .suspicion(let node, let run, let isLost):
             self.peerWatch.receiveSuspicion(of: node, run: run, isLost: isLost, from: at)
         case .contradiction(let id, let term):
+            // A contradiction of an earlier term may be over, and must not cost this node its disk.
             guard let group = self.table.wake(id), group.replica.term == term else { return }
             if group.isLeader {
                 self.proof.judgeContradiction(in: group, with: member)
@@ -91,6 +97,7 @@ extension NodeCore {
         // sends again.
         guard let group = self.table.wake(forward.group), group.isLeader, !group.replica.isRecovering else { return }
         let block = forward.block
+        // A block without commands asks how much of the stream has arrived or, with the sequence 0, for a session.
         if block.count == 0 {
             if block.firstSequence > 0 {
                 let through = group.received.through(block.origin, block.run)
@@ -99,6 +106,7 @@ extension NodeCore {
                         block.origin,
                         .forwarded(group: group.id, run: block.run, asked: block.firstSequence, through: through)
                     ))
+                // The list is bounded. A request that is dropped is made again.
             } else if group.sessionsAsked.count < 64 {
                 group.sessionsAsked.append((block.origin, block.run))
             }
@@ -112,7 +120,8 @@ extension NodeCore {
 
     private func receiveCopyMessage(_ message: CopyMessage, from member: MemberID) {
         guard let group = self.table.wake(message.group) else { return }
-        let (fetcher, lender) = (self.state.fetcher, self.state.lender)
+        let fetcher = self.state.fetcher
+        let lender = self.state.lender
         switch message.body {
         case .progress(let progress): lender.receive(progress, from: member, in: group)
         case .entriesWanted(let index, let hash):
@@ -126,7 +135,8 @@ extension NodeCore {
     }
 
     func receiveGuestMessage(_ message: GuestMessage, fromPeer at: Int) {
-        let (id, member) = (message.group, self.roster.peers[at].member)
+        let id = message.group
+        let member = self.roster.peers[at].member
         switch message.body {
         case .seek, .leads, .visit, .bytes, .end: self.visits.receive(message.body, of: id, from: member)
         case .ready(let version):
@@ -159,6 +169,7 @@ extension NodeCore {
         self.bulk.reconnected(member.node)
         for group in self.table.wakeAll() {
             if !isSame {
+                // A restarted peer may have come back with less than its earlier run acknowledged.
                 group.replica.restarted(member)
                 self.state.lender.forget(copyBy: member, in: group)
             }

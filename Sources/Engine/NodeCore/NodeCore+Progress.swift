@@ -8,9 +8,11 @@ extension NodeCore {
     package var replicaLags: [(group: GroupID, node: NodeID, entries: UInt64)] {
         var lags: [(group: GroupID, node: NodeID, entries: UInt64)] = []
         for group in self.table.groups where group.isLeader {
-            let (members, last) = (group.replica.membership, group.replica.lastIndex)
+            let members = group.replica.membership
+            let last = group.replica.lastIndex
             for peer in self.roster.peers
             where members.voters.contains(peer.member) || members.learners.contains(peer.member) {
+                // The difference is clamped, because it is unsigned and must not trap.
                 lags.append((group.id, peer.member.node, last - min(last, group.replica.matchIndex(of: peer.member))))
             }
         }

@@ -44,12 +44,19 @@ extension NodeCore {
                 id: group.id, strategy: group.replica.strategy, role: group.replica.role, term: group.replica.term,
                 leader: group.replica.leader?.node,
                 commit: group.replica.commitIndex, applied: group.appliedIndex, last: group.replica.lastIndex,
-                isRecovering: !group.isSound || group.copying != nil || self.contents.lacksContents(of: group.id)
-                    || !(group.replica.committedMembership.voters.contains(self.configuration.me)
-                        || self.roster.register.isAside(self.configuration.me.node) || group.isLeaving
-                        || self.table.isStranded(group))
-            )
+                isRecovering: self.isRecovering(group))
         }
+    }
+
+    /// Whether this node's copy lacks data, or has yet to get the vote that it should have.
+    private func isRecovering(_ group: Group) -> Bool {
+        if !group.isSound || group.copying != nil || self.contents.lacksContents(of: group.id) { return true }
+        if group.replica.committedMembership.voters.contains(self.configuration.me) { return false }
+        // A spare, a drained node and a copy that is to go are not meant to vote. And a space without a leader cannot
+        // give a vote, so waiting for one would keep the node recovering for as long as others are away.
+        let expectsNoVote =
+            self.roster.register.isAside(self.configuration.me.node) || group.isLeaving || self.table.isStranded(group)
+        return !expectsNoVote
     }
 
     package var peerStatus: [PeerStatus] {
@@ -65,6 +72,7 @@ extension NodeCore {
     /// Whether so many voters are within reach that each group that votes on all nodes can decide.
     package var reachesMajority: Bool {
         self.table.groups.allSatisfy { group in
+            // Appointed and placed groups can lack their own majority while the cluster has one, so they are left out.
             group.replica.strategy.isAppointed || group.placement != nil
                 || Quorum.decides(group.replica.membership) { member in
                     member == self.configuration.me

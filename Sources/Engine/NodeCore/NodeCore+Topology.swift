@@ -74,6 +74,7 @@ extension NodeCore {
     /// A stopping node closes its client ports first and its peer connections last. In between, only the ledger tells.
     private func hasAnnouncedStop(_ peer: Peer) -> Bool {
         self.catalog.ledger.facts.conditions.all.suffix(NodeRegister.maxNodes).contains {
+            // The run must match, or a node that has started again would still count as stopping.
             $0.cause == .stopped && $0.subject == peer.member.node && $0.run == peer.run && !$0.isOver
         }
             || self.catalog.legacy.suffix(NodeRegister.maxNodes).contains {

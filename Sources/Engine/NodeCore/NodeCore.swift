@@ -252,6 +252,8 @@ package final class NodeCore: CorePart {
         self.table.advanced.append(group)
         group.advancedAfter = self.turn.ticks
         group.isDue = false
+        // The flag is cleared for a moment, to see whether this very group asks for another turn. Only then does it
+        // stay due.
         let wantsTurn = self.effects.wantsTurn
         self.effects.wantsTurn = false
         defer {
@@ -359,6 +361,7 @@ package final class NodeCore: CorePart {
     private func continueStop() {
         guard !self.isStopped else { return }
         var leads = false
+        // A group without another voter has nobody to hand over to, and would hold up the stop until its timeout.
         for group in self.table.wakeAll() where group.isLeader && !self.roster.peers.isEmpty && !group.isOnlyCopy {
             leads = true
             if !group.replica.isTransferring {
@@ -374,6 +377,7 @@ package final class NodeCore: CorePart {
         let isQuiet =
             self.table.groups.allSatisfy { $0.id == .system || $0.origin.isEmpty }
             && self.table.guests.allSatisfy(\.origin.isEmpty)
+            // A sick disk may never complete its writes, so the stop does not wait for it.
             && (self.journal.isIdle || !self.disks.disk.isWell) && !self.tails.owesStreamEnds
         if (!leads && isQuiet && isAccountKept) || self.now - self.turn.stopBegan >= Self.patienceForRequests {
             self.isStopped = true

@@ -64,6 +64,7 @@ package struct AccessFollower {
             generation: self.lease.table.generation, leaseEnd: self.lease.end, isCurrent: self.lease.isCurrent(at: now))
         guard new != old else { return [] }
         self.published = new
+        // A mere renewal changes nobody's rights, so the logins need no review.
         let isOnlyRenewed = new.generation == old?.generation && new.isCurrent == old?.isCurrent
         return [.publish(self.lease.table, leaseEnd: new.leaseEnd)] + (isOnlyRenewed ? [] : [.reviewLogins])
     }
@@ -73,9 +74,12 @@ package struct AccessFollower {
     ) -> AccountRecords.Confirmation? {
         let own = AccountRecords.Confirmation(
             node: self.node, generation: self.lease.table.generation, keyVersion: self.keys.savedVersion)
-        guard own.generation > 0, own != records.confirmation(of: self.node), !self.isConfirming,
-            self.lease.isCurrent(at: now), register[self.node] != nil
-        else { return nil }
+        // Generation 0 is a cluster that has never changed its users or keys, where there is nothing to confirm.
+        guard own.generation > 0 else { return nil }
+        // Each confirmation is a write to the catalog, so only news is sent, and one confirmation at a time.
+        guard own != records.confirmation(of: self.node), !self.isConfirming else { return nil }
+        // The node vouches only for a table that it may trust, and only while it belongs to the cluster.
+        guard self.lease.isCurrent(at: now), register[self.node] != nil else { return nil }
         self.isConfirming = true
         return own
     }

@@ -31,6 +31,8 @@ package struct AccessLease {
 
     /// True if the catalog is to be read now.
     mutating func beginRenewal(now: Instant) -> Bool {
+        // One read is under way at a time. A second would overwrite `readBegan`, and the first one's answer would give
+        // a lease that is too long.
         guard !self.table.accounts.isEmpty, self.readBegan == nil, now >= self.renewalDue else { return false }
         self.readBegan = now
         return true
@@ -41,6 +43,7 @@ package struct AccessLease {
     /// - Parameter latest: nil if the read failed.
     mutating func endRenewal(with latest: AccountTable?) {
         defer { self.readBegan = nil }
+        // A failed read extends nothing, so a node that is cut off stops serving users when its lease ends.
         guard let latest, let began = self.readBegan else { return }
         self.follow(latest)
         self.end = began + self.length

@@ -34,6 +34,8 @@ package struct NodeKeys {
 
     /// True if `ring` has changed.
     mutating func follow(_ catalog: KeyRing) -> Bool {
+        // A catalog that is being replayed shows earlier rings, and the node must not go back to a key that was
+        // replaced.
         guard catalog.succeeds(self.ring) else { return false }
         self.ring = catalog
         return true
@@ -53,6 +55,8 @@ package struct NodeKeys {
 
     mutating func endSave(isDurable: Bool, now: Instant) {
         guard case .underWay(let version) = self.save else { return }
+        // The version that was written counts, and not the present one, since the ring may have changed during the
+        // write.
         if isDurable { self.savedVersion = version }
         self.isFailing = !isDurable
         self.save = isDurable ? .idle : .failed(retryAt: now + Self.retryPause)

@@ -18,7 +18,12 @@ package struct Footprint: Sendable {
     init(of kind: SpaceKind, _ size: StateSize?, _ use: MemoryUse? = nil) {
         let bytes = Self.bounded(size?.bytes ?? 0)
         self.memory = kind.rules.countsAsMemory ? bytes : 0
-        self.pinned = if let use, use.policy != .noEviction { min(use.pinned, self.memory) } else { self.memory }
+        if let use, use.policy != .noEviction {
+            self.pinned = min(use.pinned, self.memory)
+        } else {
+            // Nothing of a space that does not evict can be freed.
+            self.pinned = self.memory
+        }
         // A new snapshot is written before the old one is deleted.
         self.disk = 2 * bytes
     }

@@ -34,6 +34,7 @@ package struct NodeBudget: Sendable {
     func hasRoom(for copy: Footprint) -> Bool {
         var budget = self
         budget.add(copy)
+        // A copy that takes no memory, such as one that another program keeps, is not refused for a lack of memory.
         return budget.diskRoom != nil && (copy.memory == 0 || budget.hasMemory)
     }
 

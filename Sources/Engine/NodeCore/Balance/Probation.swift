@@ -17,6 +17,8 @@ struct Probation {
 
     /// The node is ready now. Returns whether to hand over to it.
     mutating func passes(_ node: NodeID, now: Instant, patience: Nanoseconds) -> Bool {
+        // The wait counts only while the same node stays ready, so it begins anew for another node, or after
+        // `interrupt`.
         if self.watched?.node != node { self.watched = (node, now) }
         var doublings = 0
         if let last, last.node == node, self.watched!.since - last.at < 10 * (patience << last.doublings) {

@@ -15,7 +15,12 @@ struct Survey {
 
     /// - Parameter roundTrip: 0 if it is not known yet.
     mutating func add(_ roundTrip: Nanoseconds, to node: NodeID, now: Instant) {
-        if now - self.began >= Self.period { (self.began, self.previous, self.current) = (now, self.current, [:]) }
+        // The last period is kept beside the new one, so that the minimum never rests on only a few samples.
+        if now - self.began >= Self.period {
+            self.began = now
+            self.previous = self.current
+            self.current = [:]
+        }
         if roundTrip > 0 { self.current[node] = min(roundTrip, self.current[node] ?? .max) }
     }
 

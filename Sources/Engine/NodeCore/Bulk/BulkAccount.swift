@@ -58,7 +58,11 @@ package struct BulkAccount {
         self.claims.isEmpty && self.granted.isEmpty && self.markers.isEmpty && self.running.isEmpty
     }
 
-    package func isBusy(now: Instant) -> Bool { !self.isIdle || self.usedAt.map { now - $0 < Self.memory } ?? false }
+    package func isBusy(now: Instant) -> Bool {
+        guard self.isIdle else { return true }
+        guard let usedAt else { return false }
+        return now - usedAt < Self.memory
+    }
 
     private var inFlight: Int {
         self.markers.reduce(self.granted.values.reduce(self.unmarked) { $0 + $1.bytes }) { $0 + $1.flight.bytes }
@@ -70,7 +74,10 @@ package struct BulkAccount {
     ///
     /// - Parameter protection: the lowest goes first.
     package mutating func want(_ work: Work, bytes: Int, protection: Int, now: Instant) {
-        if !self.isBusy(now: now) { (self.window, self.unmarked) = (BulkWindow(), 0) }
+        if !self.isBusy(now: now) {
+            self.window = BulkWindow()
+            self.unmarked = 0
+        }
         self.lastClaim += 1
         let old = self.claims[work]
         self.granted[work] = nil
@@ -80,11 +87,14 @@ package struct BulkAccount {
 
     /// The work whose turn it is, and the size of a piece. O(claims).
     package mutating func next(now: Instant) -> (work: Work, pieceBytes: Int)? {
+        // Clients' requests share the connection, so nothing more is sent while the window is full.
         guard !self.claims.isEmpty, case let ahead = self.inFlight, ahead < self.window.bytes else { return nil }
         func rank(_ work: Work, _ claim: Claim) -> (Int, UInt64) {
             let isOverdue = now - claim.since > Self.longestWait && self.running[work] != nil
             return (isOverdue ? .min : claim.protection, claim.number)
         }
+        // A snapshot may begin only if its protection is below this bar. With fewer than `snapshotsAtOnce` under way,
+        // there is none.
         let bar = self.running.values.sorted().dropFirst(Self.snapshotsAtOnce - 1).first ?? .max
         var best: (work: Work, claim: Claim)?
         for (work, claim) in self.claims {
@@ -98,7 +108,8 @@ package struct BulkAccount {
             if mayGo, best.map({ rank(work, claim) < rank($0.work, $0.claim) }) ?? true { best = (work, claim) }
         }
         guard let (work, claim) = best else { return nil }
-        var (piece, bytes) = (min(self.window.bytes, Self.largestPiece), claim.bytes)
+        var piece = min(self.window.bytes, Self.largestPiece)
+        var bytes = claim.bytes
         switch work {
         case .log: break
         case .fetch: if claim.protection != Self.urgent { self.pay(for: bytes, now: now) }
@@ -116,7 +127,9 @@ package struct BulkAccount {
 
     /// Removes work that is finished or stalled, so that it gives up its place.
     package mutating func end(_ work: Work) {
-        (self.claims[work], self.granted[work], self.running[work]) = (nil, nil, nil)
+        self.claims[work] = nil
+        self.granted[work] = nil
+        self.running[work] = nil
     }
 
     /// Charges bytes against the rate. Up to 50 ms of unused time is credited, because turns can be a tick apart.
@@ -134,6 +147,8 @@ package struct BulkAccount {
 
     /// Charges bytes that the peer has sent under its own account, so that fetches get only what is left of the rate.
     package mutating func received(_ bytes: Int, now: Instant) {
+        // The debt is capped at about a second, so that the peer's traffic cannot hold up fetches for long after it has
+        // ended.
         if self.paidUntil < now + .seconds(1) { self.pay(for: bytes, now: now) }
         self.usedAt = now
     }
@@ -154,6 +169,8 @@ package struct BulkAccount {
 
     /// A question to send behind the bytes. The connection keeps its order, so the answer says that they have arrived.
     package mutating func takeMarker(now: Instant) -> UInt64? {
+        // Less than a piece is not worth a marker of its own. An unanswered marker is repeated each second, because a
+        // lost one would keep the window full for ever.
         if self.unmarked >= Self.smallestPiece {
             self.lastMarker.number += 1
             self.markers.append(
@@ -174,5 +191,9 @@ package struct BulkAccount {
     }
 
     /// Forgets the bytes in flight, which were lost with the last connection.
-    package mutating func reconnected() { (self.markers, self.unmarked, self.window) = ([], 0, BulkWindow()) }
+    package mutating func reconnected() {
+        self.markers = []
+        self.unmarked = 0
+        self.window = BulkWindow()
+    }
 }

@@ -14,7 +14,8 @@ package final class BulkTraffic: CorePart {
 
         init(to node: NodeID, maxRate: Int?) {
             self.node = node
-            (self.outgoing, self.incoming) = (BulkAccount(maxRate: maxRate), BulkAccount(maxRate: maxRate))
+            self.outgoing = BulkAccount(maxRate: maxRate)
+            self.incoming = BulkAccount(maxRate: maxRate)
         }
     }
 
@@ -45,6 +46,7 @@ package final class BulkTraffic: CorePart {
     /// The priority of a transfer, lowest first: the number of copies that the group has without that node's. The
     /// catalog is always urgent, because all groups depend on it.
     private func protection(of id: GroupID, without node: NodeID) -> Int {
+        // Clients' writes wait for this copy, so the limit on the rate must not slow it.
         if self.configuration.maxRebuildRate != nil, self.table.groups[id].map(self.disks.awaitsCopy) == true {
             return BulkAccount.urgent
         }
@@ -61,13 +63,18 @@ package final class BulkTraffic: CorePart {
     func noteQuestion(_ number: UInt64, from node: NodeID) {
         guard number & Self.markerBit != 0 else { return }
         self.fillsUntil[node] = self.now + .seconds(4)
+        // The marker 0 is itself an announcement, and is not passed on. Otherwise one transfer would mark all nodes as
+        // filling.
         if number != Self.markerBit { self.announceFilling() }
     }
 
     /// Tells all peers that this node is in a large transfer. It sends the marker 0, which releases no bytes.
     private func announceFilling() {
-        let (me, now) = (self.configuration.me.node, self.now)
-        guard self.fillsUntil[me] ?? now < now + .seconds(3) else { return }
+        let me = self.configuration.me.node
+        let now = self.now
+        // An announcement holds for four seconds, and is renewed at most once a second.
+        let announcedUntil = self.fillsUntil[me] ?? now
+        guard announcedUntil < now + .seconds(3) else { return }
         self.fillsUntil[me] = now + .seconds(4)
         for node in self.roster.peerNodes { self.effects.messages.append((node, .question(Self.markerBit))) }
     }
@@ -103,8 +110,10 @@ package final class BulkTraffic: CorePart {
         guard !self.isIdle else { return }
         for link in self.links {
             while link.incoming.next(now: self.now) != nil {}
+            // A turn for a peer without a connection would fill the window with bytes that never arrive.
             guard let at = self.roster.place(ofPeer: link.node), self.roster.peers[at].isConnected else { continue }
             while let (work, bytes) = link.outgoing.next(now: self.now) {
+                // Work that is gone gives up its turn, or its bytes would count as in flight for ever.
                 if !send(work, bytes, self.roster.peers[at].member) { link.outgoing.end(work) }
             }
             if let marker = link.outgoing.takeMarker(now: self.now) {
@@ -169,7 +178,9 @@ package final class BulkTraffic: CorePart {
                 link.gauge = CatchUpGauge()
                 continue
             }
-            var (groups, bytes, hasLostLog) = (0, 0, false)
+            var groups = 0
+            var bytes = 0
+            var hasLostLog = false
             for group in self.table.groups where group.replica.isBehind(peer.member) {
                 groups += 1
                 bytes += self.bytesLeft(of: group, for: peer.member)
@@ -194,8 +205,8 @@ package final class BulkTraffic: CorePart {
     /// Whether the log has let go of entries before the member had them, so that its copy has to begin again.
     private func hasLostLog(of group: Group, for member: MemberID) -> Bool {
         guard group.lent[member] == nil else {
-            return group.lent.outrun.map { $0.member == member && self.now - $0.at < Self.outrunMemory } ?? false
-                && group.lent.pressure == 1
+            guard let outrun = group.lent.outrun, outrun.member == member else { return false }
+            return self.now - outrun.at < Self.outrunMemory && group.lent.pressure == 1
         }
         guard let transfer = group.outgoing.first(where: { $0.to == member }) else { return false }
         return transfer.offset > 0 && transfer.mark.index < group.replica.log.baseIndex

@@ -17,7 +17,9 @@ struct BulkWindow {
         self.latency = min(self.latency, time)
         // A transfer waits a round trip after each piece, which then costs it a fifth of the link.
         let delay = min(max(5 * min(roundTrip, time), 3 * self.latency, Self.delays.lowerBound), Self.delays.upperBound)
+        // The window at most doubles in a step, so that one quick delivery cannot flood the link.
         let fitting = Int(min(Double(bytes) * Double(delay) / Double(max(time, 1)), Double(2 * self.bytes)))
+        // A delivery that was in time never shrinks the window. It may only have had little to send.
         guard time > delay || fitting > self.bytes else { return }
         // Even the smallest window is late, so this traffic does not cause the delay. Shrinking further would starve
         // the transfer.

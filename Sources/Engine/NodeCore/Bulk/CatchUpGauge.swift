@@ -31,7 +31,11 @@ package struct CatchUpGauge {
         guard self.samples.count > 1, let first = self.samples.first else { return }
         let closed = first.left - bytesLeft
         var catchUp = CatchUp(groups: groups, bytesLeft: bytesLeft, bytesSent: self.sent)
-        catchUp.isOutrun = hasLostLog || closed < 0 && self.sent > first.sent && self.samples.count == Self.samplesKept
+        // A gap counts as growing only over the whole span of samples, so that a burst of writes does not. And if
+        // nothing was sent meanwhile, the link is not what limits the peer.
+        let isGrowing = closed < 0 && self.sent > first.sent && self.samples.count == Self.samplesKept
+        catchUp.isOutrun = hasLostLog || isGrowing
+        // Only a gap that closes has an end to estimate, and a copy that must begin again has none.
         if closed > 0, !hasLostLog {
             catchUp.secondsLeft = Int(Double(bytesLeft) / Double(closed) * Double(now - first.at) / 1e9) + 1
         }

@@ -24,8 +24,12 @@ final class Appointer: CorePart {
         _ table: GroupTable, decisions: Decisions, proof: DiskProof, disks: DiskWatch, visits: GuestKeeper,
         changer: MemberChanger, sets: InSyncKeeper
     ) {
-        (self.decisions, self.proof, self.disks, self.visits) = (decisions, proof, disks, visits)
-        (self.changer, self.sets) = (changer, sets)
+        self.decisions = decisions
+        self.proof = proof
+        self.disks = disks
+        self.visits = visits
+        self.changer = changer
+        self.sets = sets
         super.init(table)
     }
 
@@ -58,6 +62,7 @@ final class Appointer: CorePart {
             system.appliedIndex == system.replica.commitIndex
         else { return }
         self.decisions.reviewed(in: system.replica.term)
+        // Each decision depends on the result of the last, so only one is under way at a time.
         if self.decisions.hasUndecided(system) { return }
         var changes: [GroupRecords.Change] = []
         for (id, record) in self.catalog.records.all where record.strategy.isAppointed {
@@ -94,9 +99,10 @@ final class Appointer: CorePart {
 
     private func decision(about record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         for copy in record.copies {
-            guard let peer = self.roster.peers.first(where: { $0.member.node == copy.node }), peer.member != copy,
-                self.proof.mayJoin(peer), !record.copies.contains(peer.member)
-            else { continue }
+            // A node that has come back with a new disk gets its old disk's place in the record.
+            guard let peer = self.roster.peers.first(where: { $0.member.node == copy.node }) else { continue }
+            let hasNewDisk = peer.member != copy
+            guard hasNewDisk, self.proof.mayJoin(peer), !record.copies.contains(peer.member) else { continue }
             return .replace(copy, by: peer.member)
         }
         if let primary = record.primary, !self.isGone(primary), !self.isCutOff(primary, of: record, id) {
@@ -107,6 +113,7 @@ final class Appointer: CorePart {
             // their logs end.
             return record.primary == nil ? self.succession(by: record, of: id) : .vacate
         }
+        // Only a copy that counts has all acknowledged writes. Without one, the space stays without a primary.
         guard let next = self.successor(by: record, of: id) else { return nil }
         if self.comparesLogs(by: record) {
             guard record.primary == nil else { return .vacate }
@@ -122,13 +129,16 @@ final class Appointer: CorePart {
     /// acknowledged writes, unless its disk was restored from a copy (`Replica.awaitAllVoters`). That is possible if
     /// the primary and this node have both just restarted, and the most advanced log must then lead.
     private func comparesLogs(by record: GroupRecord) -> Bool {
-        guard self.now - self.turn.startedAt < 30 * self.configuration.startGrace, self.configuration.run > 1,
-            self.table.hasAgreed(on: .recovery)
-        else { return false }
+        let hasJustRestarted =
+            self.now - self.turn.startedAt < 30 * self.configuration.startGrace && self.configuration.run > 1
+        guard hasJustRestarted, self.table.hasAgreed(on: .recovery) else { return false }
         guard let primary = record.primary else { return record.former != nil }
-        return self.presentRun(of: primary.member).map { $0 != primary.run } ?? false
+        guard let run = self.presentRun(of: primary.member) else { return false }
+        return run != primary.run
     }
 
+    /// Whether the appointed run has ended, or a majority has lost it. A primary is one run of a node: after a restart
+    /// it has forgotten which copies it asked to admit, so it needs a new appointment.
     private func isGone(_ primary: GroupRecord.Primary) -> Bool {
         if primary.member.node == self.configuration.me.node { return primary != self.turn.present }
         guard let peer = self.roster.peers.first(where: { $0.member.node == primary.member.node }) else { return true }
@@ -173,6 +183,7 @@ final class Appointer: CorePart {
             record.counting.contains($0.member) && self.mayLead($0) && $0.isIntroduced
         }
         if let peer { return GroupRecord.Primary(member: peer.member, run: peer.run) }
+        // A halted copy is the last choice. It serves nobody, but every way out of a halt needs a leader.
         return own?.canLead == true ? self.turn.present : nil
     }
 
@@ -188,6 +199,7 @@ final class Appointer: CorePart {
         let isComplete = record.counting.allSatisfy { member in
             standings.contains { $0.member == member } || self.isDead(member)
         }
+        // A copy that has not reported may have the most advanced log, so it is awaited unless it is dead.
         guard isComplete || isOver else { return nil }
         // Among equals this node wins, for the same reason as in `successor`.
         func rank(_ standing: Standing) -> (term: Term, index: LogIndex, own: Int) {
@@ -230,7 +242,9 @@ final class Appointer: CorePart {
     func hear(_ standing: Standing, of id: GroupID) {
         let isOutsider = self.table.groups[id].map { !$0.replica.membership.all.contains(self.configuration.me) }
         self.effects.marks.reach(.outsiderAppoints, if: isOutsider == true && self.system.isLeader)
-        if isOutsider ?? (self.table.guests[id] != nil) { self.decisions.hear(standing, of: id) }
+        // A node without any replica of the space is a guest there, unless it does not know the space at all.
+        let lacksReceiver = isOutsider ?? (self.table.guests[id] != nil)
+        if lacksReceiver { self.decisions.hear(standing, of: id) }
     }
 
     /// The member's present run, or nil if it is not available to lead.
@@ -268,6 +282,7 @@ final class Appointer: CorePart {
             guard let log = self.roster.peers[at].logReport?.restoration?[id] else { continue }
             if best.map({ $0.position < log.position }) ?? true { best = log }
         }
+        // A later era means that the group has already continued from that log.
         return best.flatMap { record.term.era <= $0.era ? $0 : nil }
     }
 
@@ -314,46 +329,68 @@ final class Appointer: CorePart {
 extension Appointer {
     private func copiesChange(by record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         let placement = self.catalog.spaces[id]?.placement
-        guard placement != nil || self.roster.register.version > 0,
-            self.roster.register.version == self.catalog.register.version,
-            let change = self.copiesWish(by: record, of: id, placement)
-        else { return nil }
+        // A register of version 0 has never changed, so only a placement could ask for other copies.
+        guard placement != nil || self.roster.register.version > 0 else { return nil }
+        // A register that came from a peer can be ahead of this node's catalog, and so of its records and placements.
+        guard self.roster.register.version == self.catalog.register.version else { return nil }
+        guard let change = self.copiesWish(by: record, of: id, placement) else { return nil }
         // A change that the record would reject is not proposed.
         var next = record
         return next.apply(change, madeOf: record.version) ? change : nil
     }
 
+    /// The next change that brings the record closer to the placement, or else to the register. New copies come first,
+    /// so that a copy is given up only when its replacement is on its way.
     private func copiesWish(by record: GroupRecord, of id: GroupID, _ placement: SpacePlacement?) -> GroupRecord.Change?
     {
         let wishes: any Roster = placement ?? self.roster.register
-        for node in self.roster.register.nodes
-        where wishes.admits(node.node) && !record.copies.contains(where: { $0.node == node.node }) {
-            if node.node == self.configuration.me.node { return .include(self.configuration.me) }
-            if let peer = self.roster.peers.first(where: { $0.member.node == node.node }), self.proof.mayJoin(peer) {
-                return .include(peer.member)
-            }
-        }
+        if let newcomer = self.memberToInclude(in: record, by: wishes) { return .include(newcomer) }
+
         // Copies that do not count go first, because the number that must count depends on how many copies there are.
-        for copy in record.copies.filter({ !record.counting.contains($0) }) + record.counting
-        where !wishes.wants(copy.node) && copy != record.primary?.member {
+        let uncounted = record.copies.filter { !record.counting.contains($0) }
+        for copy in uncounted + record.counting {
+            // The primary's own copy stays until it has handed over.
+            guard !wishes.wants(copy.node), copy != record.primary?.member else { continue }
             let isLeaving = wishes.isLeaving(copy.node)
             guard record.counting.contains(copy) else {
-                let isFree = placement.map {
-                    !self.mayHaveTail(copy, by: record) && self.visits.hasDrained(copy, of: id, $0)
-                }
-                if isLeaving, isFree ?? self.changer.mayBeLetGo(copy) {
-                    return .exclude(copy)
-                }
+                if self.mayExclude(copy, isLeaving: isLeaving, by: record, of: id, placement) { return .exclude(copy) }
                 continue
             }
-            if let successor = wishes.successor(of: copy.node, among: record.counting), wishes.wants(successor),
-                !record.counting.contains(where: { $0.node == successor })
-            {
-                continue
-            }
+            // A copy counts until its successor's does, or the space would have fewer in-sync copies meanwhile.
+            if self.awaitsSuccessor(of: copy, by: record, wishes) { continue }
             return isLeaving ? .release(copy) : .dismiss([copy])
         }
         return nil
+    }
+
+    /// A member that is to have a copy and has none yet. A peer must be present, with a disk that is neither old nor
+    /// retired.
+    private func memberToInclude(in record: GroupRecord, by wishes: any Roster) -> MemberID? {
+        for node in self.roster.register.nodes {
+            guard wishes.admits(node.node), !record.copies.contains(where: { $0.node == node.node }) else { continue }
+            if node.node == self.configuration.me.node { return self.configuration.me }
+            if let peer = self.roster.peers.first(where: { $0.member.node == node.node }), self.proof.mayJoin(peer) {
+                return peer.member
+            }
+        }
+        return nil
+    }
+
+    /// Whether a copy that does not count may be taken out of the record, after which its node deletes it. A spare or a
+    /// drained node is not leaving, and keeps its copy.
+    private func mayExclude(
+        _ copy: MemberID, isLeaving: Bool, by record: GroupRecord, of id: GroupID, _ placement: SpacePlacement?
+    ) -> Bool {
+        guard let placement else { return isLeaving && self.changer.mayBeLetGo(copy) }
+        // Deleting the copy any earlier could destroy cut-off writes, or end the SQL sessions that still read it.
+        let isFree = !self.mayHaveTail(copy, by: record) && self.visits.hasDrained(copy, of: id, placement)
+        return isLeaving && isFree
+    }
+
+    /// Whether a node is to take this copy's place, and does not count yet.
+    private func awaitsSuccessor(of copy: MemberID, by record: GroupRecord, _ wishes: any Roster) -> Bool {
+        guard let successor = wishes.successor(of: copy.node, among: record.counting) else { return false }
+        return wishes.wants(successor) && !record.counting.contains { $0.node == successor }
     }
 
     /// Whether the member is a former primary that may have entries which no other copy has. It must put them aside

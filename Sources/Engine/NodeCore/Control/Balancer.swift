@@ -62,13 +62,19 @@ package final class Balancer: CorePart {
         _ table: GroupTable, book: IncidentBook, decisions: Decisions, disks: DiskWatch, memory: MemoryKeeper,
         eligibility: LeaderEligibility, changer: MemberChanger, placer: Placer
     ) {
-        (self.book, self.decisions, self.disks, self.memory) = (book, decisions, disks, memory)
-        (self.eligibility, self.changer, self.placer) = (eligibility, changer, placer)
+        self.book = book
+        self.decisions = decisions
+        self.disks = disks
+        self.memory = memory
+        self.eligibility = eligibility
+        self.changer = changer
+        self.placer = placer
         self.balance = BalanceState(now: table.now)
         super.init(table)
     }
 
     func superviseBalance() {
+        // A catalog that is behind has an outdated layout, and older nodes could not apply the entries of balancing.
         guard let rules = self.configuration.balance, self.mayBalance, self.table.isCatalogCurrent,
             !self.turn.isStopping
         else {
@@ -77,6 +83,7 @@ package final class Balancer: CorePart {
         self.considerSite(by: rules)
         guard self.now - self.balance.lookedAt >= rules.lookInterval else { return }
         self.balance.lookedAt = self.now
+        // A peer that does not answer has no current round trip, and an old one would pass for its distance.
         for peer in self.roster.peers where !peer.isInDoubt {
             self.balance.survey.add(peer.awaited.roundTrip.estimate, to: peer.member.node, now: self.now)
         }
@@ -105,9 +112,12 @@ package final class Balancer: CorePart {
 
     private func considerPlan(by rules: BalanceRules) {
         let calm = self.now - self.balance.present.since
+        // A plan waits until the set of present nodes has been calm. Otherwise each restart would move leaders away and
+        // back.
         guard self.now >= self.balance.nextPlan, calm >= rules.window, self.placer.mayDecidePlacements,
             !self.system.replica.isTransferring
         else { return }
+        // Moving a copy is costly, so it needs the longer calm.
         if calm >= rules.patience, let move = self.nextMove(),
             let placement = self.catalog.spaces[move.group]?.placement
         {
@@ -120,7 +130,9 @@ package final class Balancer: CorePart {
         if self.movingGroups.isEmpty {
             self.balance.nextPlan = self.now + rules.planInterval
         }
-        let (preferred, holds) = (self.preferredLeaders(), self.currentHolds)
+        let preferred = self.preferredLeaders()
+        let holds = self.currentHolds
+        // An unchanged plan is not written, so that a quiet cluster adds nothing to its log.
         guard preferred != self.table.layout.preferred || holds != self.table.layout.holds else { return }
         self.decisions.decide(
             .layout(.plan(preferred: preferred, holds: holds, madeOf: self.table.layout.version)), in: self.system)
@@ -128,6 +140,7 @@ package final class Balancer: CorePart {
 
     private func nextMove(needsRoom: Bool = true) -> CopyPlanner.Move? {
         let layout = self.table.layout
+        // Only placed spaces have copies that can move. All others are on every node.
         guard let rules = self.configuration.balance, layout.mode == .on, self.table.hasPlacedSpaces else { return nil }
         let present = self.presentMembers
         let sizes = self.table.spaces.map(self.placer.footprint)
@@ -159,7 +172,8 @@ package final class Balancer: CorePart {
     }
 
     private func preferredLeaders() -> [GroupID: NodeID] {
-        let (layout, holds) = (self.table.layout, self.currentHolds)
+        let layout = self.table.layout
+        let holds = self.currentHolds
         guard layout.mode != .off else { return [:] }
         let fit = self.presentMembers.filter { layout.sites[$0]?.isImpeded != true }
         var nearest: [[NodeID]: [NodeID]] = [:]
@@ -175,7 +189,8 @@ package final class Balancer: CorePart {
             LeaderPlanner.plan(sets.map { $0.compactMap(group) }, after: layout.preferred)
         }
         // A cache with a shard for each node is spread by itself, or an idle space could take a shard's place.
-        var (apart, together) = ([[GroupID]](), [GroupID]())
+        var apart = [[GroupID]]()
+        var together = [GroupID]()
         for space in self.table.spaces where !space.rules.isSupervised && !space.isHidden {
             let ids = self.table.parts(of: space).map(\.group.id)
             if ids.count >= max(2, fit.count) { apart.append(ids) } else { together += ids }
@@ -216,11 +231,14 @@ package final class Balancer: CorePart {
         var handOvers = 0
         for group in self.table.groups {
             defer { group.probation.mark = group.replica.commitIndex }
+            // The probation begins anew whenever the preferred node is not ready, so one that comes and goes never gets
+            // the group.
             guard group.isLeader, let node = self.preferredLeader(of: group), self.changer.isReady(node, toLead: group)
             else {
                 group.probation.interrupt()
                 continue
             }
+            // A handover would interrupt a change of the members or a snapshot that this leader is sending.
             guard handOvers < Self.maxHandOvers, !group.replica.isTransferring, !group.replica.isMembershipChanging,
                 group.outgoing.isEmpty, group.probation.passes(node, now: self.now, patience: rules.patience),
                 group.replica.transfer(to: node, now: self.now, into: &group.effects)
@@ -257,14 +275,17 @@ extension Balancer {
         let me = self.configuration.me.node
         let reported = self.table.layout.sites[me]
         let isWindowOver = self.now - self.balance.reportedAt >= rules.window
-        let hasNewAddress = (reported?.relayHost ?? "", reported?.relayPort ?? 0) != self.relayAddress
-        guard isWindowOver || hasNewAddress || self.table.layout.zone(of: me) != self.configuration.zone,
-            self.system.origin.isEmpty,
-            self.system.servedBy != nil, self.catalog.register[me] != nil
-        else { return }
+        let reportedAddress = (host: reported?.relayHost ?? "", port: reported?.relayPort ?? 0)
+        let hasNewAddress = reportedAddress != self.relayAddress
+        guard isWindowOver || hasNewAddress || self.table.layout.zone(of: me) != self.configuration.zone else { return }
+        // While an earlier report may be under way, the catalog does not show it, and it would be sent again at each
+        // tick.
+        guard self.system.origin.isEmpty else { return }
+        guard self.system.servedBy != nil, self.catalog.register[me] != nil else { return }
         var site = Layout.Site(zone: self.configuration.zone, maxMemory: self.memory.memoryLimit)
         site.isImpeded = !self.disks.takesWrites(me) || self.eligibility.clockAhead != nil || self.disks.slowDisk.isSlow
-        (site.relayHost, site.relayPort) = self.relayAddress
+        site.relayHost = self.relayAddress.host
+        site.relayPort = self.relayAddress.port
         // The free space is rounded to three significant bits, so that the report seldom changes.
         let free = self.disks.room.available(for: .contents)
         let noise = max(0, Int.bitWidth - free.leadingZeroBitCount - 3)

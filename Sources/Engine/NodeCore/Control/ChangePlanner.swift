@@ -28,7 +28,8 @@ package final class ChangePlanner: CorePart {
     private let placer: Placer
 
     init(_ table: GroupTable, disks: DiskWatch, placer: Placer) {
-        (self.disks, self.placer) = (disks, placer)
+        self.disks = disks
+        self.placer = placer
         super.init(table)
     }
 
@@ -44,7 +45,8 @@ package final class ChangePlanner: CorePart {
         }
         let node: NodeRegister.Node
         var successor: NodeRegister.Node?
-        var (leaves, isUnderWay) = (true, false)
+        var leaves = true
+        var isUnderWay = false
         switch change {
         case .remove(let number):
             node = try known(number)
@@ -67,6 +69,7 @@ package final class ChangePlanner: CorePart {
         var rest = voters.filter { $0 != node.node }
         if let successor, !rest.contains(successor.node) { rest.append(successor.node) }
         let down = rest.filter { !isUp($0) }
+        // The remaining voters have to commit the change and all that follows, so more than half of them must be up.
         guard (rest.count - down.count) * 2 > rest.count else {
             let names = down.map { "\($0)" }.joined(separator: ", ")
             throw refusal(
@@ -84,6 +87,8 @@ package final class ChangePlanner: CorePart {
             }
             guard placement.wants(node.node), successor != node else { continue }
             let up = status.members.voters.count { isUp($0.node) }
+            // A copy moves only by a change that its group commits, or, under an appointed primary, from a copy that is
+            // up.
             guard up * 2 > status.members.voters.count || status.strategy.isAppointed && up > 0 else {
                 throw refusal(
                     "'\(space.name)' cannot move, as too few of its copies are available: start their nodes, or see `kintsugi space recover` and `drop`"
@@ -91,6 +96,7 @@ package final class ChangePlanner: CorePart {
             }
             if !rest.allSatisfy(placement.holders.contains) { plan.copyBytes += status.size?.bytes ?? 0 }
         }
+        // The change is tried out on a copy of the register, to see which spaces would move.
         var next = register
         if (try? next.apply(change, madeOf: next.version)) != nil {
             let moves = self.placer.moves(of: self.table.spaces, by: next)
@@ -100,6 +106,7 @@ package final class ChangePlanner: CorePart {
                 var later = shares
                 later.voters = rest
                 let shortage = shares.charge(for: later, to: &plan.budgets)
+                // Only the first warning is kept, here and below.
                 plan.warning = plan.warning ?? shortage
             }
         }
@@ -125,9 +132,9 @@ package final class ChangePlanner: CorePart {
     /// The harm of giving a vote to a node that is short of memory, since a voter limits the spaces that it holds. A
     /// node that is no smaller than some present voter makes nothing worse.
     private func harm(ofPromoting node: NodeID, beside voters: [NodeID], _ budgets: [NodeID: NodeBudget]) -> String? {
-        guard let budget = budgets[node], voters.allSatisfy({ budgets[$0]?.maxMemory ?? 0 > budget.maxMemory }) else {
-            return nil
-        }
+        guard let budget = budgets[node] else { return nil }
+        let isSmallest = voters.allSatisfy { (budgets[$0]?.maxMemory ?? 0) > budget.maxMemory }
+        guard isSmallest else { return nil }
         return budget.memoryShortage
     }
 
@@ -138,7 +145,8 @@ package final class ChangePlanner: CorePart {
         {
             return "no majority would take writes, as the disk of node \(sick) is full or failing"
         }
-        let (before, after) = (voters.count { self.disks.takesWrites($0) }, rest.count { self.disks.takesWrites($0) })
+        let before = voters.count { self.disks.takesWrites($0) }
+        let after = rest.count { self.disks.takesWrites($0) }
         guard after < before, let space = self.table.spaces.first(where: { Int($0.minCopies) > after }) else {
             return nil
         }
@@ -160,6 +168,7 @@ package final class ChangePlanner: CorePart {
 
     /// Says how many copies a new space has, and which nodes may keep them.
     package func place(_ wish: inout SpaceTable.Wish) throws(SpaceRefusal) {
+        // A node with an older program could not open a space of this kind.
         guard wish.kind.rules.creation.holds(at: self.table.agreedVersion) else {
             throw SpaceRefusal(
                 .refused, "the kind \(wish.kind) needs all nodes to be upgraded: see `kintsugi node list`")

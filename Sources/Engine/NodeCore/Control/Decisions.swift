@@ -30,6 +30,8 @@ final class Decisions: CorePart {
         return true
     }
 
+    /// A replica that has just been opened knows no record, so the records must be followed again although they are
+    /// unchanged.
     func groupOpened() { self.followed = nil }
 
     func groupDropped(_ id: GroupID) { self.vacancies[id] = nil }
@@ -42,7 +44,9 @@ final class Decisions: CorePart {
     /// - Parameter term: the term in which this node leads the system group, or nil if it does not.
     func takeReview(leading term: Term?) -> Bool {
         defer { self.isReviewDue = false }
-        return self.isReviewDue || term != nil && term != self.reviewedTerm
+        if self.isReviewDue { return true }
+        guard let term else { return false }
+        return term != self.reviewedTerm
     }
 
     func reviewed(in term: Term) { self.reviewedTerm = term }
@@ -62,7 +66,9 @@ final class Decisions: CorePart {
     /// Whether this leader's last decision is not applied yet. Decisions are made one at a time, because each depends
     /// on the result of the last.
     func hasUndecided(_ system: Group) -> Bool {
-        self.lastDecision.map { $0.term == system.replica.term && $0.index > system.appliedIndex } ?? false
+        guard let lastDecision else { return false }
+        // A decision of an earlier term may never be committed, so waiting for it could take for ever.
+        return lastDecision.term == system.replica.term && lastDecision.index > system.appliedIndex
     }
 
     /// For how long this voter has been the only one that is down.
@@ -87,6 +93,7 @@ final class Decisions: CorePart {
 
     func hear(_ standing: Standing, of id: GroupID) {
         var vacancy = self.vacancy(of: id, in: standing.term)
+        // A report of an earlier term is ignored, because that log may have grown since.
         guard vacancy.term == standing.term else { return }
         vacancy.standings.removeAll { $0.member == standing.member }
         vacancy.standings.append(standing)

@@ -12,10 +12,15 @@ struct Departures {
     /// False if this run has already asked the catalog to retire the disk.
     mutating func retire(_ member: MemberID) -> Bool { self.retired.insert(member).inserted }
 
+    /// For how long the node has had no vote. Any vote, in any group, begins the count anew.
     mutating func timeWithoutVote(of node: NodeID, hasVote: Bool, now: Instant) -> Nanoseconds {
-        let since = hasVote ? nil : self.votelessSince[node] ?? now
+        guard !hasVote else {
+            self.votelessSince[node] = nil
+            return 0
+        }
+        let since = self.votelessSince[node] ?? now
         self.votelessSince[node] = since
-        return now - (since ?? now)
+        return now - since
     }
 
     mutating func forget(_ node: NodeID) { self.votelessSince[node] = nil }

@@ -26,7 +26,9 @@ final class InSyncKeeper: CorePart {
     private let disks: DiskWatch
 
     init(_ table: GroupTable, decisions: Decisions, proof: DiskProof, disks: DiskWatch) {
-        (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
+        self.decisions = decisions
+        self.proof = proof
+        self.disks = disks
         super.init(table)
     }
 
@@ -40,70 +42,108 @@ final class InSyncKeeper: CorePart {
     /// A copy that is more than this many entries behind is not admitted yet, because commits would wait for it.
     private static let admissionLag: LogIndex = 1000
 
+    /// Asks the catalog for the next change of the group's set or strategy, if this node leads it and one is due.
     func superviseSet(of group: Group) {
         guard group.isLeader, let appointment = group.replica.appointment else { return }
         let system = self.table.wake(.system)!
         if let request = group.setRequest {
-            guard system.origin.isEmpty || system.origin.firstUnapplied > request.sequence else { return }
+            // One request is under way at a time. Until its outcome is known, the catalog may already count a member
+            // that is being admitted, so commits must go on waiting for that member.
+            let hasOutcome = system.origin.isEmpty || system.origin.firstUnapplied > request.sequence
+            guard hasOutcome else { return }
             group.setRequest = nil
             group.replica.isHandingOver = false
             if let member = request.admitting { self.endAdmission(of: member, in: group) }
+            // A handover has waited for this outcome, and goes before any new request.
             if group.effects.successor != nil {
                 group.isDue = true
                 self.effects.wantsTurn = true
                 return
             }
         }
-        guard let record = self.catalog.records[group.id], record.version == appointment.version,
-            system.origin.state == .open
-        else { return }
+
+        // A request names the record's version, so it must rest on the version that the replica goes by.
+        guard let record = self.catalog.records[group.id], record.version == appointment.version else { return }
+        // Until this run's session is open, a request of an earlier run could still take effect.
+        guard system.origin.state == .open else { return }
         guard record.strategy.isAppointed else { return self.considerStrategy(of: group, record) }
+        // Only the appointed run may change the set. One that was replaced does not know who has all commits.
         guard record.primary == self.turn.present else { return }
-        if record.counting.count > record.minCopies {
-            var away = record.counting.filter { self.roster.isAway($0) }
-            // Members that cannot write are dismissed before any write has to wait for them. They stay if too few
-            // members would be left anyway.
-            if !self.isShort(record, in: group) { away += record.counting.filter { group.replica.cannotWrite($0) } }
-            if self.disks.disk.isWell,
-                !self.roster.peers.contains(where: { record.counting.contains($0.member) && $0.isUnreachable })
-            {
-                away += record.counting.filter(self.isSlow)
-            }
-            let slow = record.counting.filter {
-                !away.contains($0) && group.replica.standsStill($0, for: self.syncWait(for: $0), now: self.now)
-            }
-            for member in slow { self.penalise(member, in: group) }
-            if !away.isEmpty || !slow.isEmpty { return self.request(.dismiss(away + slow), of: group, record) }
-        }
+
+        if self.considerDismissals(from: group, record) { return }
         for member in record.copies where !record.counting.contains(member) {
-            let isAskedIn = group.replica.membership.voters.contains(member)
-            guard !self.table.isKeptOut(member, of: group.id),
-                let peer = self.roster.peers.first(where: { $0.member == member }),
-                self.proof.mayJoin(peer), !group.replica.cannotWrite(member),
-                !self.isSlow(member) || self.isShort(record, in: group)
-            else {
-                // The member has gone away, is sick, or is to follow without counting. Its admission ends, or commits
-                // would wait for it until it came back.
-                if isAskedIn { self.endAdmission(of: member, in: group) }
-                continue
-            }
-            if isAskedIn {
-                if group.replica.isAbreast(member) { return self.request(.admit(member), of: group, record) }
-                guard group.replica.standsStill(member, for: self.syncWait(for: member), now: self.now) else {
-                    continue
-                }
-                self.endAdmission(of: member, in: group)
-                self.penalise(member, in: group)
-            } else if group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex,
-                !group.replica.isBehind(member),
-                !group.setPenalties.contains(where: { $0.member == member && self.now < $0.until })
-            {
+            if self.considerAdmission(of: member, to: group, record) { return }
+        }
+        self.considerStrategy(of: group, record)
+    }
+
+    /// Asks to dismiss the members that hold up commits. Returns whether it has made a request.
+    private func considerDismissals(from group: Group, _ record: GroupRecord) -> Bool {
+        // The set never shrinks below `min-copies`, or an acknowledged write would be on too few disks.
+        guard record.counting.count > record.minCopies else { return false }
+        var away = record.counting.filter { self.roster.isAway($0) }
+        // Members that cannot write are dismissed before any write has to wait for them. They stay if too few members
+        // would be left anyway.
+        if !self.isShort(record, in: group) { away += record.counting.filter { group.replica.cannotWrite($0) } }
+        // A member with a slow disk is given up only while nothing else is wrong, since the set may need it otherwise.
+        if self.disks.disk.isWell,
+            !self.roster.peers.contains(where: { record.counting.contains($0.member) && $0.isUnreachable })
+        {
+            away += record.counting.filter(self.isSlow)
+        }
+        let stalled = record.counting.filter {
+            !away.contains($0) && group.replica.standsStill($0, for: self.syncWait(for: $0), now: self.now)
+        }
+        // Without a penalty, such a member would catch up, be admitted, and hold up commits again.
+        for member in stalled { self.penalise(member, in: group) }
+        guard !away.isEmpty || !stalled.isEmpty else { return false }
+        self.request(.dismiss(away + stalled), of: group, record)
+        return true
+    }
+
+    /// Takes the next step towards admitting a copy that does not count. Returns whether it has made a request.
+    ///
+    /// Commits first begin to wait for the member. Only when it is abreast is the catalog asked to count it. In the
+    /// other order, the catalog could appoint a member that lacks acknowledged writes.
+    private func considerAdmission(of member: MemberID, to group: Group, _ record: GroupRecord) -> Bool {
+        let isAwaited = group.replica.membership.voters.contains(member)
+        guard self.isFitToCount(member, in: group, record) else {
+            // The member has gone away, is sick, or is to follow without counting. Its admission ends, or commits would
+            // wait for it until it came back.
+            if isAwaited { self.endAdmission(of: member, in: group) }
+            return false
+        }
+        guard isAwaited else {
+            if self.mayBeginAdmission(of: member, to: group) {
                 _ = group.replica.admit(member)
                 group.isDue = true
                 self.effects.wantsTurn = true
             }
+            return false
         }
-        self.considerStrategy(of: group, record)
+        if group.replica.isAbreast(member) {
+            self.request(.admit(member), of: group, record)
+            return true
+        }
+        if group.replica.standsStill(member, for: self.syncWait(for: member), now: self.now) {
+            self.endAdmission(of: member, in: group)
+            self.penalise(member, in: group)
+        }
+        return false
+    }
+
+    private func isFitToCount(_ member: MemberID, in group: Group, _ record: GroupRecord) -> Bool {
+        guard !self.table.isKeptOut(member, of: group.id) else { return false }
+        guard let peer = self.roster.peers.first(where: { $0.member == member }) else { return false }
+        guard self.proof.mayJoin(peer), !group.replica.cannotWrite(member) else { return false }
+        return !self.isSlow(member) || self.isShort(record, in: group)
+    }
+
+    /// Whether commits would wait only briefly for the member, and it has served its penalty.
+    private func mayBeginAdmission(of member: MemberID, to group: Group) -> Bool {
+        let isClose = group.replica.matchIndex(of: member) + Self.admissionLag >= group.replica.lastIndex
+        guard isClose, !group.replica.isBehind(member) else { return false }
+        return !group.setPenalties.contains { $0.member == member && self.now < $0.until }
     }
 
     private func isSlow(_ member: MemberID) -> Bool {
@@ -141,6 +181,7 @@ final class InSyncKeeper: CorePart {
         var request = SetRequest(sequence: system.origin.nextSequence)
         switch change {
         case .admit(let member): request.admitting = member
+        // These requests name the end of the log. A write that was taken after that could be lost with the change.
         case .succeed, .convert: group.replica.isHandingOver = true
         default: break
         }
@@ -155,6 +196,7 @@ final class InSyncKeeper: CorePart {
     func handOver(_ group: Group, to member: MemberID) {
         if group.setRequest != nil, group.replica.isTransferring { return }
         group.effects.successor = nil
+        // The transfer may have timed out meanwhile, and writes resumed, which the successor would lack.
         guard group.replica.isTransferring, group.replica.matchIndex(of: member) == group.replica.lastIndex,
             let record = self.catalog.records[group.id], record.primary == self.turn.present,
             let peer = self.roster.peers.first(where: { $0.member == member })

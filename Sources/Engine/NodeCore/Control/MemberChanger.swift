@@ -31,7 +31,10 @@ package final class MemberChanger: CorePart {
     private(set) var hasLeft = false
 
     init(_ table: GroupTable, proof: DiskProof, contents: ContentsWatch, tails: TailKeeper, visits: GuestKeeper) {
-        (self.proof, self.contents, self.tails, self.visits) = (proof, contents, tails, visits)
+        self.proof = proof
+        self.contents = contents
+        self.tails = tails
+        self.visits = visits
         super.init(table)
     }
 
@@ -43,10 +46,12 @@ package final class MemberChanger: CorePart {
             let member = peer.member
             let old = membership.voters.first { $0.node == member.node }
             let isWanted = old != nil || wishes.wants(member.node)
-            guard old != member,
+            // This very disk votes already.
+            guard old != member else { continue }
+            let isToLearn =
                 isWanted || wishes.isAside(member.node)
-                    || membership.learners.contains(where: { $0.node == member.node })
-            else { continue }
+                || membership.learners.contains(where: { $0.node == member.node })
+            guard isToLearn else { continue }
             if !membership.learners.contains(member) {
                 let learners = membership.learners.filter { $0.node != member.node } + [member]
                 self.change(group, voters: membership.voters, learners: learners, .learnerAdded(group.id, member))
@@ -61,9 +66,12 @@ package final class MemberChanger: CorePart {
             let match = group.replica.matchIndex(of: member)
             // The learner must have the latest membership entry, which shows that it has acknowledged something as a
             // learner.
-            guard match >= group.replica.membershipIndex, match + Self.promotionLag >= group.replica.lastIndex,
-                !group.replica.isIncomplete(member), self.contents.mayVoteByContents(member.node, in: group.id)
-            else { continue }
+            guard match >= group.replica.membershipIndex else { continue }
+            // Commits may depend on the new voter at once, so it must be close behind, with a log that is whole.
+            let isClose = match + Self.promotionLag >= group.replica.lastIndex
+            guard isClose, !group.replica.isIncomplete(member) else { continue }
+            // A node that voted without its chunks would look restored, and the next disk could be replaced too early.
+            guard self.contents.mayVoteByContents(member.node, in: group.id) else { continue }
             if old == nil, predecessor == nil, self.handsOverFirst(group) { return self.standDown(in: group) }
             let voters = membership.voters.filter { $0 != old && $0 != predecessor } + [member]
             guard self.canCommit(voters, in: group) else { continue }
@@ -202,6 +210,8 @@ package final class MemberChanger: CorePart {
 
     func acceptCopy(of id: GroupID, at node: NodeID, madeOf version: UInt64) {
         guard let group = self.table.wake(id), let placement = group.placement, group.isLeader,
+            // An offer that was made for another version of the placement may come from a copy that has been deleted
+            // since.
             placement.version == version, placement.wants(node), group.replica.term >= placement.floor.term
         else { return }
         self.tell(.take(node), of: group, placement)
@@ -225,6 +235,8 @@ package final class MemberChanger: CorePart {
                 return
             }
         } else if members.registerVersion < placement.version {
+            // A holder may delete its copy only after the group has committed a membership without it that rests on the
+            // present placement. So the same members are logged again, with that version.
             guard self.mayChangeMembers(of: group) else { return }
             self.change(group, voters: members.voters, learners: members.learners, nil)
             return
@@ -286,19 +298,24 @@ extension MemberChanger {
         let wishes = self.table.wishes(for: group)
         if let member = membership.voters.first(where: { self.isToFollow($0, in: membership, by: wishes) }) {
             let remaining = membership.voters.filter { $0 != member }
+            // The voter stays while the state still needs its node, as it does for chunks that too few others have.
             guard self.canCommit(remaining, in: group), !group.machine.needs(member) else { return }
             guard member != self.configuration.me else { return self.standDown(in: group) }
             self.change(
                 group, voters: remaining, learners: membership.learners + [member],
                 .votingChanged(group.id, member, votes: false))
-        } else if let member = membership.learners.first(where: { member in
-            wishes.isLeaving(member.node)
-                && group.placement.map { self.visits.hasDrained(member, of: group.id, $0) } ?? self.mayBeLetGo(member)
-        }) {
+        } else if let member = membership.learners.first(where: { self.mayRemove($0, from: group, by: wishes) }) {
             self.change(
                 group, voters: membership.voters, learners: membership.learners.filter { $0 != member },
                 .memberLeft(group.id, member))
         }
+    }
+
+    /// Whether a learner may be removed from the group. A placed copy first has to end its SQL sessions.
+    private func mayRemove(_ learner: MemberID, from group: Group, by wishes: any Roster) -> Bool {
+        guard wishes.isLeaving(learner.node) else { return false }
+        guard let placement = group.placement else { return self.mayBeLetGo(learner) }
+        return self.visits.hasDrained(learner, of: group.id, placement)
     }
 
     /// Whether a majority of these voters keeps up. A change that the new voters cannot commit would stop the group,
@@ -310,7 +327,8 @@ extension MemberChanger {
     /// Whether the member is present and nearly caught up. Its log's end is unknown until it has acknowledged
     /// something.
     private func keepsUp(_ member: MemberID, in group: Group) -> Bool {
-        let (match, commit) = (group.replica.matchIndex(of: member), group.replica.commitIndex)
+        let match = group.replica.matchIndex(of: member)
+        let commit = group.replica.commitIndex
         let lag = group.replica.estimatedBytes(after: match) - group.replica.estimatedBytes(after: commit)
         return !self.roster.isGone(member) && match > 0 && !group.replica.isBehind(member) && lag <= Self.maxLagBytes
     }

@@ -20,7 +20,9 @@ final class Placer: CorePart {
     private var placementsSeen: PlacementsSeen?
 
     init(_ table: GroupTable, decisions: Decisions, disks: DiskWatch, memory: MemoryKeeper) {
-        (self.decisions, self.disks, self.memory) = (decisions, disks, memory)
+        self.decisions = decisions
+        self.disks = disks
+        self.memory = memory
         super.init(table)
     }
 
@@ -93,12 +95,18 @@ final class Placer: CorePart {
             for node in nodes {
                 if self.isMakingCopy(of: space, at: node) {
                     budgets[node]?.add(size)
-                } else if space.placement.map({ $0.wants(node) || $0.holders.contains(node) }) ?? true {
+                } else if Self.hasCopy(of: space, at: node) {
                     budgets[node]?.keep(size)
                 }
             }
         }
         return budgets
+    }
+
+    /// A space without a placement is on every node.
+    private static func hasCopy(of space: Space, at node: NodeID) -> Bool {
+        guard let placement = space.placement else { return true }
+        return placement.wants(node) || placement.holders.contains(node)
     }
 
     /// Whether the node is receiving a new copy. A copy that has only left its in-sync set is not new, unless another
@@ -114,7 +122,8 @@ final class Placer: CorePart {
     /// The moves for these spaces and this register, which may be hypothetical, to preview a command. O(spaces x
     /// nodes).
     func moves(of spaces: [Space], by register: NodeRegister) -> Moves {
-        let (nodes, layout) = (self.candidates(in: register), self.table.layout)
+        let nodes = self.candidates(in: register)
+        let layout = self.table.layout
         let sizes = spaces.map(self.footprint)
         var moves = Moves(budgets: self.budgets(of: register.nodes.map(\.node), with: zip(spaces, sizes)))
         var loads: [NodeID: Int] = [:]
@@ -123,6 +132,8 @@ final class Placer: CorePart {
         var overfilled: [NodeID] = []
         for (space, size) in zip(spaces, sizes) {
             guard var placement = space.placement else { continue }
+            // The space's own copies are left out of the loads while it is placed. Otherwise its present nodes would
+            // look busier than the others.
             count(-1, at: placement.wanted)
             defer { count(1, at: placement.wanted) }
             let candidates = nodes.map { node in
@@ -186,13 +197,15 @@ extension Placer {
         else {
             return self.decisions.endSoleLoss()
         }
-        guard self.decisions.soleLoss(of: node, now: self.now) >= patience, system.isLeader,
-            system.replica.hasCommittedInTerm,
-            system.hasState, system.appliedIndex == system.replica.commitIndex,
-            self.roster.register.version == self.catalog.register.version,
-            !self.roster.register.nodes.contains(where: self.isHandingOver), !self.decisions.hasUndecided(system),
-            let spare = self.spare(for: node)
+        guard self.decisions.soleLoss(of: node, now: self.now) >= patience else { return }
+        // The decision must rest on the newest catalog, and on the outcome of the last decision.
+        guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
+            system.appliedIndex == system.replica.commitIndex,
+            self.roster.register.version == self.catalog.register.version
         else { return }
+        guard !self.roster.register.nodes.contains(where: self.isHandingOver), !self.decisions.hasUndecided(system)
+        else { return }
+        guard let spare = self.spare(for: node) else { return }
         self.decisions.decide(
             .changeNodes(.replace(node, by: spare.node), madeOf: self.roster.register.version), in: system)
         self.effects.events.append(.replaced(node, by: spare.node))

@@ -25,8 +25,12 @@ package final class Recoverer: CorePart {
         _ table: GroupTable, journal: JournalBatcher, book: IncidentBook, proof: DiskProof, disks: DiskWatch,
         visits: GuestKeeper, placer: Placer
     ) {
-        (self.journal, self.book, self.proof, self.disks) = (journal, book, proof, disks)
-        (self.visits, self.placer) = (visits, placer)
+        self.journal = journal
+        self.book = book
+        self.proof = proof
+        self.disks = disks
+        self.visits = visits
+        self.placer = placer
         super.init(table)
     }
 
@@ -42,8 +46,10 @@ package final class Recoverer: CorePart {
 
     /// Whether the primary takes no writes, because it waits for absent copies that it may not dismiss.
     private func lacksVoters(_ group: Group) -> Bool {
-        self.disks.lacksCopies(group)
-            && self.catalog.records.ofAppointed(group.id)?.counting.contains(where: self.roster.isAway) ?? false
+        guard self.disks.lacksCopies(group), let record = self.catalog.records.ofAppointed(group.id) else {
+            return false
+        }
+        return record.counting.contains(where: self.roster.isAway)
     }
 
     /// Describes a recovery for the ledger.
@@ -70,6 +76,7 @@ package final class Recoverer: CorePart {
             copy != self.configuration.me
                 && !(compared.contains(copy.node) && self.roster.peers.contains { $0.member == copy && $0.isConnected })
         }
+        // The other copies are given up for good, so none of them may be running without having been compared.
         if let there = others.first(where: { self.roster.isUp($0.node) && !self.roster.isAway($0) }) {
             throw CatalogRefusal("node \(there) is running, and its copy may be newer: try again")
         }
@@ -93,10 +100,13 @@ package final class Recoverer: CorePart {
         guard self.table.hasAgreed(on: .emptyRecovery) else {
             throw CatalogRefusal("starting a cache empty needs all nodes to be upgraded: see `kintsugi node list`")
         }
+        // Starting empty would give up a copy that can still be reached.
         if let holder = placement.holders.first(where: self.roster.isUp) {
             throw CatalogRefusal(
                 "node \(holder) is running, and keeps a copy of '\(space.name)': take --from \(holder)")
         }
+        // An earlier copy must be durably gone from this disk. Otherwise a restart could take its log for that of the
+        // new copy.
         guard self.table.followed.isCurrent, self.table.recovered[id]?.isDropped != false,
             !self.journal.hasPendingMark(of: id),
             self.visits.startsWithPlacement(of: self.table.guests[id])
@@ -188,11 +198,15 @@ extension Recoverer {
         let me = self.configuration.me
         for log in restoration.logs where log.holder == me {
             let record = self.catalog.records[log.group] ?? .ofVotingGroup
-            guard self.system.origin.isEmpty, !record.strategy.isAppointed, record.term.era <= log.era,
-                let group = self.table.groups[log.group], group.isSound,
-                group.replica.leader.map(restoration.restored.contains) ?? true,
-                group.durableEnd == log.position, self.isUnelectable(group, after: restoration)
-            else { continue }
+            // An earlier request may still be under way. And a later era means that the takeover has happened.
+            guard self.system.origin.isEmpty, record.term.era <= log.era else { continue }
+            // The system group's leader recovers groups with an appointed primary.
+            guard !record.strategy.isAppointed else { continue }
+            guard let group = self.table.groups[log.group], group.isSound else { continue }
+            // A leader whose disk did not go back still has the group's real history.
+            if let leader = group.replica.leader, !restoration.restored.contains(leader) { continue }
+            // If this log has moved on since it was reported, some leader has been at work.
+            guard group.durableEnd == log.position, self.isUnelectable(group, after: restoration) else { continue }
             self.effects.marks.reach(.takeoverAfterRestoration)
             let end = GroupRecord.LogEnd(index: log.position.index, term: log.position.term)
             let recovery = Recovery(
@@ -229,6 +243,8 @@ extension Recoverer {
             self.table.hasAgreed(on: .recovery)
         else { return }
         self.book.damaged(.rolledBack)
+        // While the restoration lasts, this node votes as if it had the most advanced logs. Ending it before it has
+        // them could elect a leader that lacks those entries.
         guard restoration.logs.allSatisfy(self.hasCaughtUp), restoration.restored.allSatisfy(self.isBack) else {
             return
         }

@@ -42,10 +42,12 @@ package final class CopyFetcher: CorePart {
     /// Begins a copy at the first piece of a snapshot. No spool is needed if that piece is the whole snapshot, or if
     /// this log already reaches it.
     func considerBeginning(with piece: SnapshotPiece, from leader: MemberID, in group: Group) {
+        // A piece with the term 0 is lent, and no leader has vouched that it belongs to the group's log.
         guard group.copying == nil, piece.term != 0, piece.bytes.count < piece.size, self.hasRoomForSpool,
             self.roster.drivesCopies(with: leader.node), Self.needs(piece.mark, group)
         else { return }
         let said = group.digests[leader, piece.mark.index]
+        // A digest of another entry, or in another format, would differ even from that of a correct snapshot.
         let isComparable = said?.entryHash == piece.mark.hash && said?.form == StateDigest.form
         self.lastNumber += 1
         group.copying = IncomingCopy(
@@ -78,6 +80,8 @@ package final class CopyFetcher: CorePart {
         group.replica.leader.flatMap { self.roster.isGone($0) ? nil : $0 }
     }
 
+    /// A copy needs room for its spool, and a leader that can send entries for it. Until its snapshot is installed, it
+    /// also needs a peer that holds that snapshot, and a log that has not reached it by itself.
     private func canGoOn(_ copy: IncomingCopy, _ group: Group) -> Bool {
         guard !group.isLeader, self.hasRoomForSpool else { return false }
         if let leader = self.leader(of: group), !self.roster.drivesCopies(with: leader.node) { return false }
@@ -94,6 +98,7 @@ package final class CopyFetcher: CorePart {
 
     func superviseCopy(of group: Group) {
         guard group.copying != nil else { return }
+        // Without a leader nobody could offer another snapshot, so the copy goes on waiting for a holder.
         if self.leader(of: group) == nil { group.copying?.hopedAt = self.now }
         guard self.canGoOn(group.copying!, group) else { return self.end(copyOf: group) }
         let hasNewSource = group.incoming?.machine == nil && group.copying!.changeSource(by: self.roster)
@@ -136,6 +141,7 @@ package final class CopyFetcher: CorePart {
     }
 
     func installed(_ mark: SnapshotMark, in group: Group) {
+        // The spool continues only its own snapshot.
         guard group.copying?.mark == mark else { return self.end(copyOf: group) }
         group.copying?.takenIndex = mark.index
         self.tellProgress(of: group)
@@ -170,6 +176,7 @@ package final class CopyFetcher: CorePart {
         guard group.copying?.spool.lastIndex == index, term == group.replica.term, member == group.replica.leader
         else { return }
         if !entries.isEmpty {
+            // Entries that do not continue the spool by their hashes are of another log.
             guard let write = group.copying!.spool.append(entries) else { return self.end(copyOf: group) }
             self.effects.snapshots.append(write)
         }
@@ -185,6 +192,7 @@ package final class CopyFetcher: CorePart {
     }
 
     package func spoolWritten(_ id: GroupID, number: UInt64, hasFailed: Bool) {
+        // A late result for an earlier spool must not be counted for this one.
         guard let group = self.table.wake(id), group.copying?.spool.number == number else { return }
         guard !hasFailed else { return self.end(copyOf: group) }
         group.copying?.spool.written()
@@ -204,7 +212,10 @@ package final class CopyFetcher: CorePart {
             if isAbreast, !group.replica.isDetached { self.end(copyOf: group) }
             return
         }
+        // The leader of a new term must first confirm that the spool belongs to its log.
         guard copy.confirmedTerm == group.replica.term else { return }
+        // A long spool is applied without the journal. Otherwise the whole state would be written again for each log's
+        // worth of entries.
         if !group.replica.isDetached, copy.spool.unreadBytes > self.memory.maxLogBytes(of: group) / 2 {
             self.checkpoints.abandonCheckpoint(of: group)
             group.replica.detachForCopy(now: self.now, into: &group.effects)
@@ -212,6 +223,7 @@ package final class CopyFetcher: CorePart {
         }
         group.forgetAppliedEntries()
         let step = self.stepBytes(of: group)
+        // The spool is read only as fast as its entries are applied, so that the log in memory stays small.
         guard !group.replica.isLogFull, group.replica.estimatedBytes(after: group.appliedIndex) < 2 * step,
             let read = group.copying!.spool.nextRead(of: step)
         else { return }

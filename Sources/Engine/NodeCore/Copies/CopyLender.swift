@@ -44,6 +44,7 @@ final class CopyLender: CorePart {
         // After its last piece, a transfer stays open until the peer reports that the snapshot is installed.
         if progress.snapshot != 0, let transfer = group.outgoing.first(where: { $0.to == member }) {
             let hasOtherSource = progress.wantedOffset == nil && progress.bytesLeft > 0
+            // A transfer of another snapshot, or one that the peer now gets elsewhere, would only take up the link.
             if hasOtherSource || transfer.mark.index != progress.snapshot { self.sender.stopSending(group, to: member) }
         }
         guard let snapshot = copy.snapshot else { return }
@@ -60,6 +61,7 @@ final class CopyLender: CorePart {
         }
         // A disk that is short of room keeps no old file in case it is needed.
         if let kept = copy.snapshot, !self.disks.room.isShort(for: .contents) { return kept }
+        // The peer joins pieces from several sources, so this file must have the very digest that the copy began with.
         guard let newest = group.newestSnapshot, newest.mark.index == index, let digest = copy.progress.digest,
             group.digests[self.configuration.me, index]?.digest == digest
         else { return nil }
@@ -69,7 +71,10 @@ final class CopyLender: CorePart {
     // MARK: Entries
 
     func receiveEntriesWanted(after index: LogIndex, hash: Hash128, from member: MemberID, in group: Group) {
+        // Only the leader knows which entries are agreed, and one that is filling holes may lack some.
         guard group.isLeader, !group.replica.isRecovering, group.lent[member] != nil else { return }
+        // Another hash means that the entry is compacted, or that the spool is of another log. Either way it cannot be
+        // continued.
         guard group.replica.log.hash(at: index) == hash else { return self.refuse(after: index, to: member, in: group) }
         group.lent[member]?.progress.lastIndex = index
         group.lent[member]?.wantedAfter = index
@@ -89,11 +94,13 @@ final class CopyLender: CorePart {
     func sendEntries(of group: Group, pieceBytes: Int, to member: MemberID) -> Int? {
         guard let index = group.lent[member]?.wantedAfter else { return nil }
         group.lent[member]?.wantedAfter = nil
+        // The question has waited for its turn on the link, so this node may have ceased to lead, or compacted its log.
         guard group.isLeader, !group.replica.isRecovering else { return 0 }
         guard index >= group.replica.log.baseIndex else {
             self.refuse(after: index, to: member, in: group)
             return 0
         }
+        // Only agreed entries are sent, because a spool cannot be truncated.
         let agreed = group.replica.agreedIndex
         // The answer must be small compared with the log's limit, because the peer takes it into its log whole.
         let limit = min(Self.piecesInAnswer * pieceBytes, group.replica.configuration.maxLogBytes / 8)

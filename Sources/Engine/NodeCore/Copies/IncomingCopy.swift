@@ -50,6 +50,7 @@ struct IncomingCopy {
         let alive = self.holders.filter { member, heardAt in
             !roster.isGone(member) && roster.silence(of: member.node, since: heardAt) < Self.holderMemory
         }
+        // A source that is still there is kept, so that the copy does not alternate between holders.
         guard !alive.contains(where: { $0.member == self.source }), let other = alive.last else { return false }
         self.source = other.member
         return true

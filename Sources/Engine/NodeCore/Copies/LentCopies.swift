@@ -44,6 +44,7 @@ struct LentCopies {
     subscript(member: MemberID) -> LentCopy? {
         get { self.all.first { $0.member == member } }
         set {
+            // A node has one copy at a time, so an entry for an earlier disk of that node goes too.
             self.all.removeAll { $0.member.node == member.node }
             if let newValue { self.all.append(newValue) }
         }
@@ -63,6 +64,8 @@ struct LentCopies {
             if current != nil { isBehind = true }
             self.all[at].gap = current
         }
+        // While a copy is far behind but gaining, the pressure stays as it is. Lowering it then would let the gap grow
+        // again.
         if isLosing {
             self.pressure = min(1, self.pressure + Self.rise)
         } else if !isBehind {

@@ -46,7 +46,11 @@ package final class Containment: CorePart {
         tails: TailKeeper, state: StateKeeper
     ) {
         self.history = history
-        (self.book, self.proof, self.confirmer, self.tails, self.state) = (book, proof, confirmer, tails, state)
+        self.book = book
+        self.proof = proof
+        self.confirmer = confirmer
+        self.tails = tails
+        self.state = state
         super.init(table)
     }
 
@@ -91,6 +95,7 @@ package final class Containment: CorePart {
     // MARK: Following the catalog
 
     func opened(_ group: Group) {
+        // A supervised group's record, like the catalog, runs no client's command.
         guard group.id != .system, !group.isSupervised else { return }
         group.crashGuard = self.history.makeGuard(for: group.id)
         self.inform(group)
@@ -109,6 +114,8 @@ package final class Containment: CorePart {
     }
 
     private func inform(_ group: Group) {
+        // An older catalog may lack this node's testimony, and the replica would run a command that it has sworn not
+        // to.
         guard let guarded = group.crashGuard, self.table.isCatalogCurrent else { return }
         let before = guarded.suspects
         guarded.bans = self.bans
@@ -122,7 +129,8 @@ package final class Containment: CorePart {
     }
 
     func askForReadIndex(of group: Group) {
-        let (ticket, now) = (self.turn.lastReadTicket + 1, self.now)
+        let ticket = self.turn.lastReadTicket + 1
+        let now = self.now
         guard group.servedBy != nil, self.proof.identity.isProven,
             group.crashGuard?.asks(
                 group.replica.leader, ticket: ticket, now: now, patience: self.roster.patienceForAnswer)
@@ -135,6 +143,8 @@ package final class Containment: CorePart {
 
     /// The replica has reached a suspect command. Returns true if it leaves the command out, and false if it halts.
     func leavesOut(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, in group: Group) -> Bool {
+        // The catalog's permission is not enough. Only an agreed entry of the group's own log makes all replicas skip
+        // alike.
         guard group.hasAgreedToSkip(command.key) else {
             self.halt(group, .before(command))
             return false
@@ -142,6 +152,7 @@ package final class Containment: CorePart {
         group.crashGuard?.leaveOut(command.key)
         self.effects.events.append(.commandSkipped(group.id, command.index, command.key))
         self.skipped.append(command)
+        // A replay meets the command again, and its file is kept only once.
         if !self.tails.keptTails.contains(command.fileName) { self.quarantine(command, bytes, at: group.appliedTime) }
         return true
     }
@@ -154,7 +165,8 @@ package final class Containment: CorePart {
 
     /// Saves a skipped command in the quarantine, as an entry with no other command.
     private func quarantine(_ command: CrashLedger.Command, _ bytes: UnsafeRawBufferPointer, at time: WallTime) {
-        var (commands, payload): ([UInt8], [UInt8]) = ([], [])
+        var commands: [UInt8] = []
+        var payload: [UInt8] = []
         commands.append(littleEndian: UInt32(bytes.count))
         commands += bytes
         let block = OriginBlock(
@@ -181,6 +193,7 @@ package final class Containment: CorePart {
         guard let halt = group.halt else { return self.offerState(of: group) }
         self.hasHalted = true
         self.bookIncident(halt, of: group)
+        // A snapshot that is on its way may already get the replica past the halt.
         guard group.incoming == nil else { return }
         if let command = halt.command {
             if group.crashGuard?.isSuspect(command.key) == false || group.hasAgreedToSkip(command.key) {
@@ -188,9 +201,8 @@ package final class Containment: CorePart {
             }
             if group.isLeader { self.lead(group, haltedBefore: command) }
         }
-        guard halt.askedForStateAt.map({ self.now - $0 >= Self.pauseBeforeAsking }) ?? true,
-            let index = group.indexPastHalt, let source = self.source(for: group)
-        else { return }
+        if let askedAt = halt.askedForStateAt, self.now - askedAt < Self.pauseBeforeAsking { return }
+        guard let index = group.indexPastHalt, let source = self.source(for: group) else { return }
         group.halt?.askedForStateAt = self.now
         self.effects.messages.append((source, .snapshotWanted(group: group.id, atLeast: index)))
     }
@@ -230,6 +242,8 @@ package final class Containment: CorePart {
     /// Makes a snapshot for halted replicas, if this one has got past their command. A voter comes to lead and is then
     /// asked for a checkpoint. A replica without a vote cannot lead, so it takes a snapshot by itself.
     private func offerState(of group: Group) {
+        // A snapshot helps only if it is of a whole state past the command, and none is needed if the durable one is
+        // past it.
         guard !self.ledger.cases.isEmpty, group.hasState, !group.isMidEntry,
             let subject = self.cases(holdingUp: group.id).last(where: { $0.command.index <= group.appliedIndex }),
             subject.command.index > group.checkpoint.durable?.index ?? 0
@@ -286,7 +300,8 @@ package final class Containment: CorePart {
             halt.command.flatMap({ self.ledger[$0] })?.isSkipped != true
         else { return }
         group.halt?.isBooked = true
-        let (name, index) = (self.table.space(of: group.id)?.name ?? "\(group.id)", group.appliedIndex + 1)
+        let name = self.table.space(of: group.id)?.name ?? "\(group.id)"
+        let index = group.appliedIndex + 1
         let cause = halt.command.map(self.lacksMemory) == true ? ", for lack of memory" : ""
         let action =
             halt.command == nil
@@ -344,12 +359,17 @@ package final class Containment: CorePart {
         let known = self.ledger[command]
         let told = known?.testimony(of: self.me)
         guard let group = self.table.groups[command.group], group.halt?.command == command else {
+            // The replica does not wait before this command. A testimony is taken back only if it has got past it, and
+            // not while it is still on its way there, as after a restart.
             let isPast = self.table.groups[command.group].map { group in
                 if let next = group.halt?.command { return next.point > command.point }
                 return group.hasState && group.appliedPosition >= command.point.entry
             }
-            return told != nil && isPast ?? true ? .resumed(self.me) : nil
+            let hasNoCopy = isPast == nil
+            return told != nil && (hasNoCopy || isPast == true) ? .resumed(self.me) : nil
         }
+        // Without a reason of its own, the node withdraws, so that it may try again. Once a skip is permitted, it must
+        // not.
         guard self.history.reasonToHalt(before: command) != nil || known?.maySkip == true else {
             return told == nil ? nil : .withdrawn(self.me)
         }

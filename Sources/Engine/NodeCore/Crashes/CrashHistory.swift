@@ -61,6 +61,8 @@ package struct CrashHistory {
 
     /// Whether clients must still wait for one attempt to report a crash, since their next request may be the one that
     /// the report bans.
+    // The count is 2 at the report after the first, which shows that the first has had its outcome. Clients wait no
+    // longer than that.
     var delaysService: Bool { self.hasUnreported && self.timesReported < 2 }
 
     /// Call it when no earlier report is under way.
@@ -70,6 +72,7 @@ package struct CrashHistory {
         self.timesReported += 1
         return self.unreported.map { note in
             let crash = CrashLedger.Crash(of: node, note)
+            // Older programs would take a lack of memory for a bug, and ban the request on all nodes.
             return .crashed(knowsLackOfMemory ? crash : crash.withoutLackOfMemory, summary: note.summary)
         }
     }

@@ -14,11 +14,13 @@ package struct FatalCommands {
     /// without one may have got past the command, or was stopped by an operator who has added memory. And only a
     /// group's latest command counts, since the node may have got past the others.
     package init(notes: [CrashNote], build: String, previousRun: RunMark?) {
+        // Another build may have mended the bug, so it tries the command again.
         let notes = notes.filter { $0.build == build }
         let latest = Self.unbrokenNotes(among: notes, upTo: previousRun).compactMap(\.command)
         for (group, key) in notes.compactMap(\.command) {
             let deaths = notes.filter { $0.command?.group == group && $0.command?.key == key }
             let latestDeaths = latest.filter { $0.group == group }.prefix { $0.key == key }.count
+            // One crash may have had another cause. It takes two at the same command to blame that command.
             if deaths.count(where: { $0.cause == .bug }) >= 2 {
                 self.reasons[group, default: [:]][key] = .bug
             } else if deaths.count >= 2, latestDeaths > 0 {

@@ -8,9 +8,11 @@ extension Group {
     ) -> Completion {
         guard let guarded = self.crashGuard else { return self.machine.apply(command, &call) }
         let name = self.describing?.name(of: command, isRead: false) ?? "unknown"
+        // The command is recorded before it runs, because nothing can be recorded once it has crashed.
         guarded.willRun(key, named: name, at: point)
         guarded.recorder.begin(MachineWork(command, named: name, from: client, at: call.index, as: key))
         let completion = self.machine.apply(command, &call)
+        // A command that has only paused is not past yet, and may still crash when it continues.
         guarded.ran(at: point, isDone: completion == .done || completion == .needsTime)
         guarded.recorder.end()
         return completion
@@ -20,6 +22,7 @@ extension Group {
     /// shard's part of a request.
     func read(_ query: UnsafeRawBufferPointer, from client: ClientID, _ call: inout Call) -> Completion {
         guard let guarded = self.crashGuard else { return self.machine.read(query, &call) }
+        // A paused read has begun already, and the state machine expects it to be finished.
         if !guarded.bans.isEmpty, !self.isReadPaused,
             let reason = guarded.bans.reason(for: query, in: self.id.rawValue),
             let reply = self.describing?.errorReply(reason, isRead: true)

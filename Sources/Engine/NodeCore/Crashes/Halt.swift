@@ -22,6 +22,8 @@ extension Group {
     /// The least index of a snapshot that lets a halted replica go on. A snapshot from between a command and its skip
     /// entry does not do: it has the command's effect, and would replace what may be the only state that lacks it.
     var indexPastHalt: LogIndex? {
-        self.halt.map { $0.command.flatMap { self.skipEntry(of: $0.key) } ?? self.appliedIndex + 1 }
+        guard let halt else { return nil }
+        if let command = halt.command, let skip = self.skipEntry(of: command.key) { return skip }
+        return self.appliedIndex + 1
     }
 }

@@ -17,6 +17,7 @@ final class ReplayTrace {
 
     /// Records that a command begins, or that a paused one continues.
     func begin(_ command: ReplayedCommand) {
+        // The record names this group's command already, so the slow write is saved.
         guard self.unfinished.last?.group != command.group else { return }
         self.unfinished.removeAll { $0.group == command.group }
         self.unfinished.append(command)
@@ -26,6 +27,8 @@ final class ReplayTrace {
     func end(in group: GroupID) {
         guard let at = self.unfinished.firstIndex(where: { $0.group == group }) else { return }
         self.unfinished.remove(at: at)
+        // The record goes back to a command that is still paused, or to none. Otherwise a later kill would be blamed on
+        // this one.
         self.recorder.record(self.unfinished.last)
     }
 

@@ -36,6 +36,7 @@ final class ReplicaGuard {
     }
 
     func follow(suspects: Set<CommandKey>, rosterVersion: UInt64) {
+        // An answer to a question from before the change would not cover what a node that has left since had applied.
         if rosterVersion != self.rosterVersion { self.question = nil }
         self.suspects = suspects
         self.rosterVersion = rosterVersion
@@ -49,6 +50,7 @@ final class ReplicaGuard {
     var isInformed: Bool { self.suspects != nil }
 
     func isSuspect(_ key: CommandKey) -> Bool {
+        // The first test only saves a lookup on the path of every command.
         self.suspects?.isEmpty == false && !self.isMidCommand && self.suspects?.contains(key) == true
     }
 
@@ -62,7 +64,10 @@ final class ReplicaGuard {
     }
 
     func reached(_ point: LogPoint) {
+        // The reach never goes back, although a rebuilt state passes earlier commands again. It bounds all that was
+        // ever applied.
         self.point = max(self.point, point)
+        // Until the reach is proved, earlier runs may have got further, so no crash note may claim it.
         if let provedVersion { self.recorder.record(Reach(self.point, rosterVersion: provedVersion)) }
     }
 
@@ -80,6 +85,7 @@ final class ReplicaGuard {
     }
 
     func answered(_ ticket: UInt64, with position: LogPosition) {
+        // Only the answer to the latest question is known to be later than the present roster.
         guard self.question?.ticket == ticket else { return }
         self.question = nil
         self.provedVersion = self.rosterVersion

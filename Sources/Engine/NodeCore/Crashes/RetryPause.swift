@@ -23,6 +23,7 @@ package struct RetryPause {
     ///   - halted: the nodes that have testified about any command, the earliest first.
     ///   - running: the nodes that are up.
     package mutating func follow(halted: [NodeID], running: [NodeID], now: Instant) {
+        // Only a change begins the pause anew. This is called at every report, so the pause would otherwise never end.
         guard self.unchangedSince == nil || halted != self.halted || running != self.running else { return }
         self.halted = halted
         self.running = running

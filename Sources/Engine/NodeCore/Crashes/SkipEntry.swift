@@ -18,6 +18,7 @@ enum SkipPayload {
 extension Entry {
     /// Nil unless this is a skip entry.
     package var skippedCommand: CommandKey? {
+        // An ordinary checkpoint has no payload, or another tag.
         guard self.kind == .checkpoint, self.payload.first == SkipPayload.tag else { return nil }
         return self.payload.dropFirst().withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)
@@ -31,9 +32,12 @@ extension Group {
     /// The index of the entry that skips a command, which may not be agreed yet. O(entries that are not applied).
     func skipEntry(of key: CommandKey) -> LogIndex? {
         stride(from: max(self.appliedIndex + 1, self.replica.log.firstIndex), through: self.replica.lastIndex, by: 1)
+            // A hole has no payload to read.
             .first { self.replica.log.hole(at: $0) == nil && self.replica.entry(at: $0).skippedCommand == key }
     }
 
+    /// An entry that is not agreed may still be cut off by a failover, after which other replicas would run the
+    /// command.
     func hasAgreedToSkip(_ key: CommandKey) -> Bool {
         self.skipEntry(of: key).map { $0 <= self.replica.agreedIndex } ?? false
     }

@@ -96,10 +96,12 @@ package struct ArchiveFeed {
     }
 
     private func leadsBeyondDoubt(_ group: Group) -> Bool {
+        // An appointed primary is confirmed by the system group, so that is the group whose majority must be in reach.
         let decider = group.replica.strategy.isAppointed ? self.core.system : group
         return self.leads(group) && self.core.table.canDecide(decider) && !self.wasFrozen
     }
 
+    /// A new leader knows how far the log is committed only once it has committed in its own term.
     private func leads(_ group: Group) -> Bool { group.isLeader && group.replica.hasCommittedInTerm }
 
     /// Answers only up to the agreed index, because under `primary-backup` a failover may truncate committed entries.
@@ -120,6 +122,7 @@ package struct ArchiveFeed {
         }
         // A hole is being filled from the peers.
         guard group.replica.log.hole(at: after.index) == nil else { return nil }
+        // Another hash means that the archive has another history, which these entries do not continue.
         guard group.replica.log.hash(at: after.index) == after.hash else { return .lacking(question.stream) }
         return .stretch(self.stretch(of: group, after: after, room: room))
     }
@@ -135,6 +138,7 @@ package struct ArchiveFeed {
         if let present = self.present(of: group, after: stretch.to.index) {
             stretch.until = max(stretch.until, present)
         }
+        // A restore checks its state against this digest, so only one that a majority has confirmed is given.
         if let mark = group.checkpoint.durable, group.checkpoint.standing == .confirmed {
             stretch.confirmed = group.digests[self.core.configuration.me, mark.index].map(ConfirmedState.init)
         }

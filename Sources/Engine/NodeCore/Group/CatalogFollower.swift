@@ -39,16 +39,27 @@ final class CatalogFollower: CorePart {
         state: StateKeeper, containment: Containment?, reception: Reception, visits: GuestKeeper,
         control: ClusterController
     ) {
-        (self.journal, self.book, self.decisions, self.proof) = (journal, book, decisions, proof)
-        (self.disks, self.contents, self.desk, self.confirmer) = (disks, contents, desk, confirmer)
-        (self.bulk, self.state, self.containment, self.reception) = (bulk, state, containment, reception)
-        (self.visits, self.control) = (visits, control)
+        self.journal = journal
+        self.book = book
+        self.decisions = decisions
+        self.proof = proof
+        self.disks = disks
+        self.contents = contents
+        self.desk = desk
+        self.confirmer = confirmer
+        self.bulk = bulk
+        self.state = state
+        self.containment = containment
+        self.reception = reception
+        self.visits = visits
+        self.control = control
         super.init(table)
     }
 
     /// Brings the groups in line with the catalog, where that has changed.
     func followCatalog() {
         let system = self.system
+        // A catalog that is being loaded or is in doubt says nothing that could be acted on.
         guard system.hasState else { return }
         let catalog = self.catalog
         let version = CatalogSeen(
@@ -82,6 +93,8 @@ final class CatalogFollower: CorePart {
                 self.control.changer.reviewRetirements()
                 self.decisions.requestReview()
                 self.follow(placement, of: space)
+                // A group that this disk has recorded as dropped is not opened again by a catalog that is being
+                // replayed.
             } else if self.table.entrance(space.group.id) == nil,
                 !(self.table.recovered[space.group.id]?.isDropped ?? false)
             {
@@ -121,6 +134,8 @@ final class CatalogFollower: CorePart {
             group: id, me: me, hashKey: HashKey(self.configuration.cluster), seed: self.turn.random.next())
         replica.strategy = strategy
         replica.pacesBacklog = true
+        // With a floor, the replica votes as if its log reached that far. Otherwise empty or restored copies could
+        // elect each other.
         if let placement { replica.floor = placement.floor }
         if let end = self.proof.restoration?[id] { replica.floor = max(replica.floor, end.position) }
         replica.maxLogBytes = id == .system ? self.configuration.maxSystemLogBytes : self.configuration.maxLogBytes
@@ -145,6 +160,7 @@ final class CatalogFollower: CorePart {
         self.table.insert(group)
         self.decisions.groupOpened()
         self.containment?.opened(group)
+        // Until the disk is proven to be no old copy, the replica must not vote or acknowledge.
         group.replica.abstain(!self.proof.identity.isProven)
         group.replica.roundTrip = self.roster.roundTrip
         group.replica.isSlow = self.disks.slowDisk.isSlow
@@ -233,6 +249,7 @@ final class CatalogFollower: CorePart {
     /// Deletes this node's copy of the group. Later messages and results for it are ignored.
     private func close(_ group: Group) {
         self.table.remove(group)
+        // Without its guard, the closed group records nothing more for crash notes.
         group.crashGuard = nil
         for transfer in group.outgoing { self.bulk.end(.snapshot(group.id), to: transfer.to.node) }
         for visitor in group.host?.visitors ?? [] { self.reception.endVisit(of: visitor, to: group) }
@@ -271,6 +288,7 @@ final class CatalogFollower: CorePart {
         self.effects.hasNewRegister = true
         let gone = self.roster.peers.map(\.member.node).filter { register[$0] == nil }
         for node in gone {
+            // A removed node is told first, so that it learns of its removal and exits.
             if self.roster.peers.contains(where: { $0.member.node == node && $0.isConnected }) {
                 self.table.tellNodes(to: node)
             }
@@ -318,6 +336,7 @@ final class CatalogFollower: CorePart {
             group.follow(placement)
             guard !isHolder else { return }
             if self.table.guests[id] == nil { self.visits.becomeGuest(of: group, placement) }
+            // A copy that may be the last of its data is written to the quarantine first.
             guard self.visits.mayDeleteCopy(of: id) else { return }
             self.close(group)
             self.effects.events.append(.copyDeleted(id))

@@ -26,6 +26,7 @@ enum ClockChange {
         }
         switch kind {
         case .jump:
+            // A range whose bounds are out of order would trap, and the bytes come from the log.
             guard times.count == 2, times[0] < times[1] else { return nil }
             self = .jump(times[0]..<times[1])
         case .stepBack:

@@ -13,6 +13,7 @@ extension Call {
     @inline(__always)
     mutating func beginCommand(_ sequence: UInt64, of run: Run, replyLimit: Int) {
         self.clearReply()
+        // The random number depends only on the log, so every replica gives the command the same one.
         self.random = (self.index &* 0x9e37_79b9_7f4a_7c15) ^ ((sequence &+ run) &* 0xbf58_476d_1ce4_e5b9)
         self.replyLimit = replyLimit
     }
@@ -36,6 +37,7 @@ extension SessionTable {
         guard let at = self.index(of: block.origin, run: block.run) else { return .refused }
         let expected = self[at].lastSequence + 1
         guard block.firstSequence <= expected else { return .gap(expected: expected) }
+        // The origin has had the replies below this sequence, so they are no longer kept for retries.
         self[at].forget(below: min(block.lowestUnanswered, expected))
 
         var commands = ByteCursor(block.commands)
@@ -50,6 +52,7 @@ extension SessionTable {
     mutating func open(_ node: NodeID, _ run: Run, in machine: any StateMachine, _ call: inout Call) -> Bool {
         let before = OriginStream.nodeRun(self.run(of: node))
         guard self.open(node, run) else { return false }
+        // A new stream of the same run is no restart, so the machine keeps what that run holds.
         if before != OriginStream.nodeRun(run) {
             machine.began(OriginStream.nodeRun(run), of: node, after: before, &call)
         }
@@ -62,6 +65,8 @@ extension SnapshottingState {
     func decide(by payload: [UInt8], _ call: inout Call, knows: (UInt16) -> Bool) -> Bool {
         payload.withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)
+            // A malformed decision has no effect, alike on all replicas. One of an unknown version stops this replica
+            // instead, because others would give it an effect.
             guard let version = cursor.u16() else { return true }
             guard knows(version) else { return false }
             call.version = version

@@ -15,7 +15,8 @@ final class Group: Entrance {
     private(set) var host: Host?
     private(set) var placement: SpacePlacement?
     /// Cached from the placement, because every turn asks: whether no copy is to move, and whether this copy is to go.
-    private(set) var (isPlacementSettled, isLeaving) = (true, false)
+    private(set) var isPlacementSettled = true
+    private(set) var isLeaving = false
     var drainingSince: Instant?
     var sessions = SessionTable()
     var appliedIndex: LogIndex = 0
@@ -157,7 +158,9 @@ final class Group: Entrance {
     /// Notes that a space that was on all nodes now has a placement. This node's clients stay with its copy.
     func beginHosting() {
         let host = Host()
-        (host.isBesideGuest, host.backlog) = (false, Backlog(after: self.appliedIndex + (self.isMidEntry ? 1 : 0)))
+        host.isBesideGuest = false
+        // Notices of an entry that is partly applied have been given already, and are not in the backlog.
+        host.backlog = Backlog(after: self.appliedIndex + (self.isMidEntry ? 1 : 0))
         self.host = host
     }
 
@@ -182,11 +185,14 @@ final class Group: Entrance {
     /// shows whether it is right. Later entries have replies that clients wait for, and those must not come from a
     /// state in doubt.
     var applyLimit: LogIndex? {
+        // Entries must not be applied to a state that is about to be replaced, or to the empty one that stands in for a
+        // lost state.
         guard self.incoming?.machine == nil, !(self.healing?.lacksState ?? false) else { return nil }
         guard let divergence = self.divergence else { return .max }
         return divergence.stage == .replaying ? divergence.index : nil
     }
     /// Nothing is under way: no request, no entry, no snapshot, no repair.
+    /// Most ticks skip a quiet group, so whatever needs a timeout or a retry must be listed here.
     var isQuiet: Bool {
         self.origin.isEmpty && self.reads.count == 0 && self.queue.isEmpty && !self.wantsTime
             && (self.clock.isSet || self.sessionsAsked.isEmpty)

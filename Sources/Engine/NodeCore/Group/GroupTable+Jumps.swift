@@ -9,9 +9,11 @@ extension GroupTable {
         guard let jump = self.unloggedJump(of: group) else { return time }
         // Just after a start, a node may not know the version yet. It then owes the entry until it does.
         group.clock.owedJump = jump
+        // An older program would not know the entry.
         guard self.mayLogJumps(of: group) else { return time }
         let payload = ClockChange.jump(jump).payload
         let result = group.replica.propose(.time, payload: payload, wall: time, now: self.now, into: &group.effects)
+        // A jump whose entry was refused stays owed, and is proposed with the next entry.
         if case .accepted = result { group.clock.owedJump = nil }
         return time
     }
@@ -25,8 +27,11 @@ extension GroupTable {
     func unloggedJump(of group: Group) -> Range<WallTime>? {
         let end = group.clock.jumpedTo
         let owed = group.clock.owedJump
+        // A jump that the log's time has passed is logged already, or owed. Only caches have a clock that can be set
+        // back.
         guard end > group.replica.log.lastTime, group.clocked != nil else { return owed }
         guard let start = self.timeBeforeJump(of: group), start < end else { return owed }
+        // A small step is no jump, and needs no entry.
         guard start.distance(to: end) > self.configuration.clockRules.leap else { return owed }
         return min(start, owed?.lowerBound ?? start)..<end
     }

@@ -48,6 +48,7 @@ package struct LogReplay {
 
     /// Takes the next block of a snapshot.
     package mutating func load(_ block: [UInt8]) throws {
+        // A snapshot begins with its sessions. All blocks after them belong to the machine.
         guard let begun = self.sessionBytes.take() else {
             return try block.withUnsafeBytes { try self.machine.restore($0, isLast: false) }
         }
@@ -101,6 +102,8 @@ package struct LogReplay {
         case .commands: try entry.payload.withUnsafeBytes { try self.apply(commands: $0, applied) }
         case .membership: membership = Membership(encoded: entry.payload) ?? membership
         case .checkpoint:
+            // If the command was not left out, the snapshot already had its effect, and this state would differ from
+            // the replicas'.
             guard let key = entry.skippedCommand, self.leftOut.remove(key) == nil else { break }
             throw MalformedBytes(
                 "entry \(entry.index) skips a command whose effect this state has: choose an earlier moment")
@@ -111,6 +114,7 @@ package struct LogReplay {
             change.apply(to: state, &self.call)
         }
         self.machine.advance(&self.call)
+        // A replay has no clients to notify.
         self.call.notices.removeAll()
         self.mark = SnapshotMark(
             index: entry.index, term: entry.term, hash: entry.hash, time: entry.time, membership: membership)
@@ -137,15 +141,20 @@ package struct LogReplay {
         throws
     {
         var cursor = ByteCursor(bytes)
-        (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
+        let head = CommandsPayload.head(&cursor)
+        self.call.stateLimit = head.limit
+        self.call.version = head.version
         guard Self.knows(self.call.version) else { throw Self.tooNew }
         while let block = CommandsPayload.next(&cursor) {
+            // Refused blocks, blocks after a gap and retries take no effect on the replicas, so they take none here.
             guard case .new(let at, var sequence, var commands) = self.sessions.begin(block) else { continue }
             while sequence < block.end, let command = CommandsPayload.nextCommand(&commands) {
                 let key = CommandKey(origin: block.origin, run: block.run, sequence: sequence)
                 if self.skips.contains(key) {
                     self.leftOut.insert(key)
                     let reply = self.machine.replyToSkipped
+                    // A skipped command still gets a reply, because the sessions and their replies are part of the
+                    // digest.
                     reply.withUnsafeBytes { self.sessions[at].remember($0) }
                 } else {
                     self.apply(command, sequence, of: block.run, session: at)
@@ -161,6 +170,7 @@ package struct LogReplay {
         while true {
             self.call.budget = .max
             self.call.beginCommand(sequence, of: run, replyLimit: replyLimit)
+            // A command without an address is void: its origin gave it up. It only uses up its sequence.
             switch command.baseAddress == nil ? .done : self.machine.apply(command, &self.call) {
             case .done, .needsTime:
                 let reply = self.call.reply

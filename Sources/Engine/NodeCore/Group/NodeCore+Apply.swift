@@ -6,13 +6,16 @@ extension NodeCore {
     /// Applies what is committed, in slices: a long stretch (a restart, a catch-up), and a long command, leave room for other
     /// work between.
     func apply(_ group: Group) {
-        guard let limit = group.applyLimit, group.halt == nil, group.crashGuard?.isInformed != false else { return }
+        guard let limit = group.applyLimit, group.halt == nil else { return }
+        // Until the catalog has told the crash guard which commands are suspect, any of them could be run by mistake.
+        guard group.crashGuard?.isInformed != false else { return }
         let commit = min(group.replica.applicableIndex, limit)
         var budget = 1 << 20
         // A paused read must finish first, or it would see parts of two states.
         guard !group.isReadPaused else { return }
         self.call.budget = self.configuration.maxTurnWork
         while group.appliedIndex < commit {
+            // A long stretch is applied over several turns, or the node would answer no peer or client meanwhile.
             guard budget > 0, self.call.budget > 0 else {
                 self.effects.wantsTurn = true
                 break
@@ -66,6 +69,7 @@ extension NodeCore {
             }
             group.lastEffectiveIndex = entry.index
         case .checkpoint:
+            // This state has run a command that the others have skipped, so it is wrong, and must be replaced.
             if let key = entry.skippedCommand, group.crashGuard?.reachedSkipEntry(of: key) == false {
                 self.containment?.halt(group, .missedSkip)
                 return false
@@ -104,6 +108,7 @@ extension NodeCore {
     private func applySession(_ entry: Entry, to group: Group) {
         guard let (node, run) = SessionPayload.decode(entry.payload) else { return }
         let isOpen = group.sessions.open(node, run, in: group.machine, &self.call)
+        // Only the session of this node's present stream concerns its own commands.
         guard node == self.configuration.me.node, run == group.origin.run else { return }
         if isOpen {
             if group.origin.state != .open {
@@ -127,7 +132,9 @@ extension NodeCore {
     private func applyCommands(_ entry: Entry, to group: Group) -> Bool {
         entry.payload.withUnsafeBytes { bytes in
             var cursor = ByteCursor(bytes)
-            (self.call.stateLimit, self.call.version) = CommandsPayload.head(&cursor)
+            let head = CommandsPayload.head(&cursor)
+            self.call.stateLimit = head.limit
+            self.call.version = head.version
             // A program that does not know the entry's version could compute another state, so it stops here.
             guard self.table.knows(self.call.version) else { return false }
             self.table.willApply(version: self.call.version)
@@ -153,6 +160,8 @@ extension NodeCore {
         case .gap(let expected):
             self.effects.events.append(.sequenceGap(group.id, expected: expected, found: block.firstSequence))
             if isOwn { group.origin.resend(toNewLeader: false, now: self.now) }
+            // The session lacks commands that this run has already answered, and this is no replay. They will never be
+            // sent again, so the gap cannot close, and only a new run can write.
             if isOwn, expected < group.origin.firstUnapplied, self.call.index > group.noticedIndex {
                 self.proof.foundForgottenSession()
             }
@@ -182,6 +191,7 @@ extension NodeCore {
             return false
         }
         guard self.memory.fits(group.machine, of: group) else { return false }
+        // Reads that the client sent before this write are answered first, so that they do not see it.
         if isOwn { self.answerReads(before: sequence, in: group) }
         let replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
         self.call.beginCommand(sequence, of: block.run, replyLimit: replyLimit)
@@ -190,6 +200,7 @@ extension NodeCore {
             let suspect = CrashLedger.Command(key, in: group.id, at: point)
             guard self.containment?.leavesOut(suspect, command, in: group) == true else { return false }
             self.call.reply = group.machine.replyToSkipped
+            // A command without an address is void: its origin gave it up. It only uses up its sequence.
         } else if command.baseAddress != nil {
             let sender = isOwn ? group.origin.client(ofNext: sequence) : 0
             switch group.run(command, as: key, at: point, from: sender, &self.call) {

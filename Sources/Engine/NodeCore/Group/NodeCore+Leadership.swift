@@ -8,9 +8,12 @@ extension NodeCore {
         let leader = group.replica.leader?.node
         // A leader that is still filling holes in its log serves nobody, so no request is sent to it meanwhile.
         let served: (leader: NodeID, term: Term)? = group.replica.isRecovering ? nil : leader.map { ($0, term) }
+        // The same node in a new term counts as a new leader, because it has dropped its queue in between.
         if served?.leader != group.servedBy?.leader || served?.term != group.servedBy?.term {
-            (group.servedBy, group.isWatched) = (served, true)
+            group.servedBy = served
+            group.isWatched = true
             if let served { group.leaders = group.leaders.suffix(Group.maxLeaders - 1) + [served] }
+            // What was received under the last leader, and its refusals of writes, say nothing about the next one.
             group.received = ReceivedStreams()
             group.bound.refusedUntil = nil
             group.bound.lacksDisksUntil = nil
@@ -29,6 +32,8 @@ extension NodeCore {
             group.queuedBytes = 0
             group.sessionsAsked.removeAll(keepingCapacity: true)
         }
+        // The proposed checkpoint may never be committed. If the mark stayed, this node would propose none when it
+        // leads again.
         if role != .leader { group.checkpoint.isProposed = false }
         if group.announced?.role != role || group.announced?.leader != leader || group.announced?.term != term {
             let before = group.announced

@@ -28,9 +28,12 @@ extension NodeCore {
                         group, number: number, block: $0, isLast: isLast, digest: digest, pages: pages)
                 }
             } catch {
+                // A file whose checksums are right can still hold a state that does not parse. It is healed like a
+                // damaged one.
                 self.state.healer.snapshotUnreadable(group, number: number, reason: "\(error)")
             }
         case .tailKept(let group, let index, let failure):
+            // The same result answers the writing of a whole copy that was given up, and that of a cut-off tail.
             if self.visits.copySetAside(group, isDurable: failure == nil) { return self.table.reviewCopies() }
             self.state.rewinder.tailKept(group, after: index, isDurable: failure == nil)
         case .tailCopied(let name, let failure):

@@ -65,10 +65,13 @@ struct StateClock {
         let elapsed = now - self.at
         self.at = max(self.at, now)
         let own = WallTime(nanoseconds: self.time.nanoseconds + min(elapsed, .max - self.time.nanoseconds))
+        // Without a majority's reading, the time runs on with the monotonic clock alone.
         guard let reached, reached.nanoseconds <= Self.latest else {
             self.time = own
             return
         }
+        // A large jump is followed only when it has lasted. The first reading is believed at once, since a node cannot
+        // know how long it was down.
         if self.isSet, reached > own, reached.nanoseconds - own.nanoseconds > rules.leap {
             let since = self.behindSince ?? now
             self.behindSince = since
@@ -83,6 +86,7 @@ struct StateClock {
         }
         self.behindSince = nil
         self.isSet = true
+        // The time never goes back. It moves up to the majority's, or runs slower while it is ahead of that.
         self.time = max(self.time, reached, WallTime(nanoseconds: own.nanoseconds - elapsed / rules.slowing))
     }
 

@@ -33,7 +33,8 @@ package final class AddressWatch: CorePart {
 
         // A node in a minority cannot tell, and earlier releases do not say what they hold.
         guard self.table.canDecide(self.system), self.table.hasAgreed(on: .clientService) else {
-            (self.lastHolder, self.vacantSince) = (nil, nil)
+            self.lastHolder = nil
+            self.vacantSince = nil
             return nil
         }
         if let holder { self.lastHolder = holder }

@@ -19,13 +19,14 @@ struct Bulletin<Value: Equatable> {
 
     mutating func tell(_ value: Value, as message: (Value) -> GuestMessage.Body, to roster: NodeRoster) {
         let now = roster.turn.now
-        if let told, told.value == value, now - told.at < Self.interval,
-            !roster.peers.contains(where: { $0.connectedAt > told.at })
-        {
-            return
+        if let told, told.value == value, now - told.at < Self.interval {
+            // A peer that has connected since has not heard the value, and is told without waiting.
+            let hasNewPeer = roster.peers.contains { $0.connectedAt > told.at }
+            guard hasNewPeer else { return }
         }
         self.told = (value, now)
         self.heard = self.heard.filter { roster.isKnown($0.key) }
+        // An older program does not know the message.
         for peer in roster.peers where peer.version >= Feature.clientService.version {
             roster.send(message(value), of: .system, to: peer.member.node)
         }

@@ -31,15 +31,22 @@ package final class ClientJudge: CorePart {
     package var yields: Bool { self.roster.hasLasted(self.surpassedSince, Self.patienceForPeers) }
 
     package func review(_ offer: ServiceOffer) {
+        // A space that is served again is cleared at once, without waiting for its hardship to calm down.
         for space in self.own.unserved.subtracting(offer.unserved) { self.service.hardships.end(.noService(space)) }
         self.failing.subtract(self.own.unserved.subtracting(offer.unserved))
         self.own = offer
         for case .noService(let space) in self.service.hardships.lasting { self.failing.insert(space) }
+        // Refusals count only together with a fault of this node. Otherwise the node with all the clients would always
+        // look worse than its idle peers.
         self.failing = self.failing.filter { offer.isHindered(in: $0) && !self.table.hasDropped($0) }
 
         let others = self.roster.peers.compactMap { self.offers.value(of: $0) }
         let isSurpassed = self.failing.contains { space in others.contains { $0.surpasses(offer, in: space) } }
-        self.surpassedSince = isSurpassed ? self.surpassedSince ?? self.now : nil
+        if !isSurpassed {
+            self.surpassedSince = nil
+        } else if self.surpassedSince == nil {
+            self.surpassedSince = self.now
+        }
         self.offers.tell(offer, as: { .offer($0) }, to: self.roster)
     }
 

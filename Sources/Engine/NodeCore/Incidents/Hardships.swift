@@ -30,7 +30,9 @@ struct Hardships {
 
     /// - Parameter since: when the request arrived, if it has been waiting.
     mutating func note(_ hardship: Hardship, since: Instant? = nil, now: Instant) {
-        self.spans[hardship] = (self.spans[hardship]?.first ?? since ?? now, now)
+        // A hardship that goes on keeps its beginning, or it would never last long enough to count.
+        let first = self.spans[hardship]?.first ?? since ?? now
+        self.spans[hardship] = (first: first, last: now)
     }
 
     mutating func end(_ hardship: Hardship) { self.spans[hardship] = nil }

@@ -24,8 +24,14 @@ package final class HealthSurvey: CorePart {
         _ table: GroupTable, book: IncidentBook, proof: DiskProof, disks: DiskWatch, contents: ContentsWatch,
         service: ServiceWatch, eligibility: LeaderEligibility, bulk: BulkTraffic, containment: Containment?
     ) {
-        (self.book, self.proof, self.disks, self.contents) = (book, proof, disks, contents)
-        (self.service, self.eligibility, self.bulk, self.containment) = (service, eligibility, bulk, containment)
+        self.book = book
+        self.proof = proof
+        self.disks = disks
+        self.contents = contents
+        self.service = service
+        self.eligibility = eligibility
+        self.bulk = bulk
+        self.containment = containment
         self.clients = ClientJudge(table, service: service)
         self.address = AddressWatch(table)
         super.init(table)
@@ -39,7 +45,10 @@ package final class HealthSurvey: CorePart {
         var wrong = self.ownAbsence() + self.ownFaults + self.lostDisks + self.book.abandonedDisks
         for at in self.roster.peers.indices { wrong += self.symptoms(ofPeer: at) }
         if let vacancy = self.address.survey(), self.servesSince != nil { wrong.append(vacancy) }
-        if self.servesSince == nil, self.mayServe { (self.servesSince, self.book.hasServed) = (self.now, true) }
+        if self.servesSince == nil, self.mayServe {
+            self.servesSince = self.now
+            self.book.hasServed = true
+        }
         for symptom in wrong { self.book.notice(symptom) }
         guard self.book.hasOpenIncidents else { return }
         var conditions = self.book.conditions
@@ -56,9 +65,12 @@ package final class HealthSurvey: CorePart {
     /// The symptom of this node's own absence, which lasts until it serves. Each node reports its own, because when all
     /// die together none is left to see it.
     private func ownAbsence() -> [Symptom] {
-        guard self.servesSince == nil, let lastAlive = self.book.lastAlive, !self.proof.identity.beganEmpty,
-            self.hasNotedAbsence || self.table.isCatalogCurrent, !self.roster.register.isLeaving(self.me)
-        else { return [] }
+        guard self.servesSince == nil, let lastAlive = self.book.lastAlive else { return [] }
+        // An empty disk has no earlier run whose end could be dated.
+        guard !self.proof.identity.beganEmpty else { return [] }
+        // A node that is being removed is expected to be absent, and only a current catalog tells whether it is.
+        guard self.hasNotedAbsence || self.table.isCatalogCurrent else { return [] }
+        guard !self.roster.register.isLeaving(self.me) else { return [] }
         let start = self.configuration.wall
         let absence = Symptom(
             .allDown, of: self.me, run: self.book.lastRun,
@@ -78,8 +90,13 @@ package final class HealthSurvey: CorePart {
     /// Records a suspicion at once, with its exact time. A restart can be over before the next tick would see it.
     func noteSuspicion(of node: NodeID, run: Run, _ cause: SuspicionCause) {
         guard let at = self.roster.place(ofPeer: node), !self.isExcused(node) else { return }
-        self.book.notice(
-            self.absence(ofPeer: at, run: run, cause == .refused ? .killed : cause == .silent ? .silent : .restarted))
+        let incidentCause: Incident.Cause =
+            switch cause {
+            case .refused: .killed
+            case .silent: .silent
+            case .restarted: .restarted
+            }
+        self.book.notice(self.absence(ofPeer: at, run: run, incidentCause))
     }
 
     private func absence(ofPeer at: Int, run: Run, _ cause: Incident.Cause) -> Symptom {
@@ -96,7 +113,8 @@ package final class HealthSurvey: CorePart {
     }
 
     private func symptoms(ofPeer at: Int) -> [Symptom] {
-        let (node, run) = (self.roster.peers[at].member.node, self.roster.peers[at].run)
+        let node = self.roster.peers[at].member.node
+        let run = self.roster.peers[at].run
         // A catch-up fills the link on purpose.
         if self.roster.peers[at].isRefused || !self.roster.peers[at].isConnected || self.bulk.isFilling(linkTo: node) {
             self.roster.peers[at].link.excuse(now: self.now)
@@ -114,6 +132,7 @@ package final class HealthSurvey: CorePart {
         if self.roster.peers[at].isSuspected {
             return [self.absence(ofPeer: at, run: run, self.roster.peers[at].isRefused ? .killed : .silent)]
         }
+        // While either node is starting or stopping, missing answers are no fault of the link.
         guard self.proof.identity.isProven, !self.turn.isStopping, !self.roster.peers[at].isStale else { return [] }
         let symptoms = self.roster.peers[at].linkSymptoms(
             hasCostService: self.service.meter.awaits(node), now: self.now)
@@ -138,11 +157,15 @@ package final class HealthSurvey: CorePart {
         guard leads || self.hasOutlivedMostDisks else { return [] }
         return self.roster.peers.compactMap { peer in
             let isKnown = self.book.conditions.causes(of: peer.member.node).contains(.diskLost)
-            guard
-                isKnown
-                    ? peer.isStale || !self.isInPlace(peer.member)
-                    : peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
-            else { return nil }
+            // A loss that is known lasts until the new disk has its place in every group. A new one needs a connection
+            // that shows it.
+            let isLost =
+                if isKnown {
+                    peer.isStale || !self.isInPlace(peer.member)
+                } else {
+                    peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
+                }
+            guard isLost else { return nil }
             // A disk of another history is not reported as lost, because that runbook would delete the only copy of
             // that history.
             guard !self.book.recordsAbandoned(peer.member.node) else { return nil }

@@ -58,6 +58,7 @@ package final class IncidentBook: CorePart {
     // MARK: Conditions
 
     func notice(_ symptom: Symptom, since: Instant? = nil) {
+        // Only a symptom that is new makes the node alert, or a lasting fault would keep it so for ever.
         if self.conditions.notice(symptom, since: since, now: self.reading) {
             self.alertUntil = self.now + Self.alertness
         }
@@ -94,6 +95,7 @@ package final class IncidentBook: CorePart {
         self.abandoned.removeAll { $0.disk.node == disk.node }
         self.abandoned.append((disk, run))
         self.notice(Symptom(.rolledBack, of: disk.node, run: run))
+        // The action is noted once, although a leader may confirm the same split again.
         guard !isKnown else { return }
         let action = "node \(disk.node) had writes of another history: they are in its lost-\(disk.incarnation)-*"
         self.conditions.note(.rolledBack, of: disk.node, bytes: 0, action: action)
@@ -125,6 +127,7 @@ package final class IncidentBook: CorePart {
 
     /// Closes the incident if no damage is left to repair.
     func settleRot() {
+        // All kinds of rot share one incident, so it stays open while any snapshot or log is being repaired.
         guard !self.table.groups.contains(where: { $0.healing?.isOfRot ?? false || $0.holes != nil }),
             self.rotRepaired == self.rotFound
         else { return }
@@ -163,6 +166,7 @@ package final class IncidentBook: CorePart {
 
     /// Every replica that applies the first entry of a term reports it, because its leader may die before it can.
     func noteTerm(begunBy entry: Entry, in group: Group) {
+        // A group's first term replaces no leader. The failovers of a supervised space are those of its own record.
         guard !group.isSupervised, let before = group.replica.term(at: entry.index - 1), before > 0,
             before != entry.term
         else { return }

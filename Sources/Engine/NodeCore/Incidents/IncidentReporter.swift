@@ -27,7 +27,9 @@ package final class IncidentReporter: CorePart {
     private var review: (revision: UInt64, state: UInt64, present: Set<NodeID>, complete: [Assessment])?
 
     init(_ table: GroupTable, book: IncidentBook, service: ServiceWatch, scrub: RotRepairer) {
-        (self.book, self.service, self.scrub) = (book, service, scrub)
+        self.book = book
+        self.service = service
+        self.scrub = scrub
         self.file = IncidentFile(after: table.configuration.openIncidents.number)
         self.saved = table.configuration.openIncidents.facts
         super.init(table)
@@ -58,7 +60,12 @@ package final class IncidentReporter: CorePart {
         self.book.outbox.trim()
         self.mistake?(&self.book.outbox)
         let isElecting = self.service.meter.isAnyOut || self.system.servedBy == nil
-        self.electionSince = isElecting && !self.turn.isStopping ? self.electionSince ?? self.now : nil
+        if !isElecting || self.turn.isStopping {
+            // A node that stops has no time to wait.
+            self.electionSince = nil
+        } else if self.electionSince == nil {
+            self.electionSince = self.now
+        }
         if let since = self.electionSince, self.now - since < Self.patienceForElection { return }
         // Reports wait until the node's stream is empty, because only then does the local catalog have all earlier
         // ones.
@@ -91,6 +98,7 @@ package final class IncidentReporter: CorePart {
                 $0.isSupervised && $0.time < since || catalog.hasLegacyRecord(of: $0)
             }
         }
+        // A fact leaves the outbox only when the ledger has it, so a report that is lost is made again.
         self.book.outbox.release(to: catalog.ledger.facts)
         let complete = self.completeIncidents().filter(self.hasSettledLoss)
         var news = self.book.outbox.subtracting(catalog.ledger.facts)
@@ -100,6 +108,8 @@ package final class IncidentReporter: CorePart {
         let seen = self.book.conditions.hasUnconfirmed ? 0 : catalog.ledger.revision
         let confirmed = catalog.ledger.revision(seenBy: self.me)
         let overdue = self.system.isLeader ? self.overdue.review(complete, now: self.now) : []
+        // An incident normally closes when every present node has confirmed that it has no more to report. One that is
+        // overdue closes without that, so that a stream of other faults cannot keep it open.
         if !overdue.isEmpty {
             self.tell(.closeIncidents(overdue.map(\.closure)))
         } else if news.count > 0 || seen > confirmed && complete.contains(where: { $0.revision > confirmed }) {
@@ -117,11 +127,13 @@ package final class IncidentReporter: CorePart {
     }
 
     private func completeIncidents() -> [Assessment] {
-        let (ledger, present) = (self.catalog.ledger, self.present)
+        let ledger = self.catalog.ledger
+        let present = self.present
         let state = self.system.stateVersion &+ self.roster.register.version
         if let review, review.revision == ledger.revision, review.state == state, review.present == present {
             return review.complete
         }
+        // A fact of an earlier run of this node, or of a removed node, has no observer left who would finish it.
         self.book.resume(ledger.facts) { key in
             (key.observer == self.me || self.roster.register[key.observer] == nil)
                 && self.book.outbox.conditions[key] == nil && self.book.outbox.interruptions[key] == nil
@@ -142,11 +154,14 @@ package final class IncidentReporter: CorePart {
 
     private func save() {
         func isRotten(_ file: NodeFile) -> Bool { self.scrub.rot.files.contains(file) }
+        // An unchanged file is written again only if the scrubber has found one of its copies damaged.
         guard self.saved != self.book.outbox || isRotten(.incidentsA) || isRotten(.incidentsB),
             let number = self.file.begin(now: self.now, isBad: isRotten)
         else { return }
         var contents = OpenIncidents()
-        (contents.number, contents.facts, self.saved) = (number, self.book.outbox, self.book.outbox)
+        contents.number = number
+        contents.facts = self.book.outbox
+        self.saved = self.book.outbox
         let bytes = contents.file
         self.file.bytes = bytes.count
         self.effects.openIncidents = (bytes, number)

@@ -25,6 +25,8 @@ struct LedgerClock {
         func distance(_ a: UInt64, _ b: UInt64) -> Nanoseconds { max(a, b) - min(a, b) }
         let right = distance(own.nanoseconds, majority) <= Self.tolerance ? own.nanoseconds : majority
         if distance(self.reading(at: now).wall.nanoseconds, right) > Self.precision {
+            // A difference must last before the clock is set, so that one late heartbeat does not move the dates. The
+            // first comparison sets it at once.
             if let rightAt, now - rightAt < Self.patience { return }
             self.anchor = Reading(now, wall: WallTime(nanoseconds: right))
         }

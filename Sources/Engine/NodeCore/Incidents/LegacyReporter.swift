@@ -20,6 +20,7 @@ struct LegacyReporter {
     ) -> [LegacyRecord] {
         guard outbox.count > 0 else { return [] }
         let unknown = outbox.conditions.all.filter { catalog.ledger.facts.conditions[$0.key] == nil }
+        // A condition keeps the form in which it was first reported, or the ledger would have it twice.
         self.isLegacy = Dictionary(
             uniqueKeysWithValues: unknown.map {
                 ($0.key, self.isLegacy[$0.key] ?? (!catalog.takesFacts || catalog.hasLegacyRecord(of: $0)))
@@ -75,7 +76,9 @@ struct LegacyReporter {
         // A node's own absence is a record only if no peer has seen it.
         if condition.cause == .allDown, !condition.isOver || catalog.hasLegacyRecord(of: condition) { return nil }
         guard let record = LegacyRecord(condition, of: incident, version: catalog.version) else { return nil }
-        let count = self.attempts[condition.key].map { $0.record == record ? $0.count : 0 } ?? 0
+        // A record that has changed since the last attempt gets attempts of its own.
+        let earlier = self.attempts[condition.key]
+        let count = earlier?.record == record ? (earlier?.count ?? 0) : 0
         let isDone = count >= Self.maxAttempts || catalog.has(record)
         self.attempts[condition.key] = (record, isDone ? Self.maxAttempts : count + 1)
         return isDone ? nil : record

@@ -35,13 +35,18 @@ struct LinkWatch {
         self.fastest = min(self.fastest, roundTrip)
         let busy =
             now - self.stall.at < Self.stallMemory ? 8 * min(self.stall.time - Self.punctual, .milliseconds(60)) : 0
-        self.isSlow =
-            roundTrip > 2 * self.fastest + busy + .milliseconds(self.isSlow ? 35 : 50)
-            && (self.isSlow || now - self.excusedAt > .seconds(1))
+        // The lower margin for a link that is slow already keeps the verdict from flapping.
+        let margin = Nanoseconds.milliseconds(self.isSlow ? 35 : 50)
+        let isAboveLimit = roundTrip > 2 * self.fastest + busy + margin
+        // A link does not become slow within a second of an excuse.
+        self.isSlow = isAboveLimit && (self.isSlow || now - self.excusedAt > .seconds(1))
     }
 
     /// While the whole peer is unreachable, a failed probe says nothing about its chunk port.
-    mutating func noteUnreachable(now: Instant) { (self.unreachableAt, self.chunkPortFailedAt) = (now, nil) }
+    mutating func noteUnreachable(now: Instant) {
+        self.unreachableAt = now
+        self.chunkPortFailedAt = nil
+    }
 
     /// A probe takes up to a second to fail, so it may have begun during an earlier fault.
     mutating func probedChunkPort(isOpen: Bool, now: Instant) {

@@ -30,12 +30,15 @@ package struct OpenIncidents: Sendable, Equatable {
         guard let (number, body) = IncidentsEnvelope.open(bytes), let facts = body.withUnsafeBytes(Self.facts) else {
             return nil
         }
-        (self.number, self.facts) = (number, facts)
+        self.number = number
+        self.facts = facts
     }
 
     private static func facts(in body: UnsafeRawBufferPointer) -> FactSet? {
-        var (cursor, facts) = (ByteCursor(body), FactSet())
+        var cursor = ByteCursor(body)
+        var facts = FactSet()
         guard cursor.u64() != nil, let count = cursor.u32() else { return nil }
+        // The present format begins like an old file without incidents, and goes on with its facts.
         if count == 0, !cursor.isAtEnd { return FactSet(encoded: cursor.rest) }
         for _ in 0..<count {
             guard cursor.bytes(16) != nil, let groups = cursor.u32(), cursor.bytes(16 * Int(groups)) != nil else {
@@ -46,6 +49,7 @@ package struct OpenIncidents: Sendable, Equatable {
             _ = cursor.bytes(offset - cursor.offset)
             for condition in record.conditions { facts.conditions.take(condition) }
         }
+        // Bytes that are left over show that the file is not of this format.
         return cursor.isAtEnd ? facts : nil
     }
 }
@@ -78,6 +82,7 @@ struct IncidentFile {
 
     /// - Returns: whether it was the writing under way.
     mutating func ended(_ number: UInt64, failedAt: Instant?) -> Bool {
+        // A late result of an earlier write must not end the one under way.
         guard self.isWriting, number == self.number else { return false }
         self.isWriting = false
         self.failedAt = failedAt

@@ -19,7 +19,8 @@ package final class ServiceWatch: CorePart {
     var hardships = Hardships()
 
     init(_ table: GroupTable, book: IncidentBook, outages: OutageWatch) {
-        (self.book, self.outages) = (book, outages)
+        self.book = book
+        self.outages = outages
         self.meter = ServiceMeter(me: table.configuration.me.node, run: table.configuration.run)
         super.init(table)
     }
@@ -35,11 +36,18 @@ package final class ServiceWatch: CorePart {
     func look(at entrance: Entrance, queued: Instant? = nil) {
         let id = entrance.id
         defer { entrance.isWatched = self.meter.isMeasuring(id) }
+        // No client can have been kept waiting by the catalog, by a node that has yet to serve, or by a copy that a
+        // guest stands in for.
         guard id != .system, self.book.hasServed, entrance.copy?.hasClients != false else { return }
         guard entrance.copy?.isSupervised != true else { return self.followSupervised(at: entrance) }
         self.followService(at: entrance)
         let isWorking = entrance.isReadPaused || entrance.copy.map { $0.isMidEntry && $0.halt == nil } == true
-        entrance.worksSince = isWorking ? entrance.worksSince ?? self.now : nil
+        if !isWorking {
+            entrance.worksSince = nil
+        } else if entrance.worksSince == nil {
+            entrance.worksSince = self.now
+        }
+        // Requests that wait behind a long command wait for clients' own work, which is no interruption.
         if let start = entrance.worksSince, self.now - start >= ServiceMeter.slightWait / 2 {
             entrance.workedAt = self.now
         }
@@ -82,6 +90,7 @@ package final class ServiceWatch: CorePart {
 
     /// Requests have failed for lack of service, and not for a fault of their own or a quota.
     package func refused(in group: GroupID, count: UInt64 = 1) {
+        // Requests for a dropped space fail as they should.
         guard group != .system, self.book.hasServed, !self.table.hasDropped(group) else { return }
         self.hardships.note(.noService(group), now: self.now)
         self.meter.refused(in: group, count: count, for: self.suspects(of: group), now: self.book.reading)
@@ -121,6 +130,7 @@ package final class ServiceWatch: CorePart {
         entrance.bound.followRefusal(now: self.now)
         let last = entrance.lastServed
         if let lacking = self.outages.nodesLacking(at: entrance) {
+            // A space that has never had a leader, and lacks no node, is only new.
             guard
                 last != nil || !lacking.isEmpty
                     || self.roster.hasLasted(entrance.unservedSince, Self.patienceForFirstLeader)
@@ -146,7 +156,8 @@ package final class ServiceWatch: CorePart {
         // The space's record cannot show an outage while too few nodes are there to change it. A missing leader alone
         // is no outage.
         if space.isServing, let lacking = self.outages.nodesLacking(at: entrance), lacking.count > 1 {
-            (space.isServing, space.awaited) = (false, lacking)
+            space.isServing = false
+            space.awaited = lacking
         }
         let absent = self.roster.peers.filter(\.isUnreachable)
         let silence = absent.first { $0.member.node == space.primary && $0.run != 0 }.map { self.now - $0.lastGood }

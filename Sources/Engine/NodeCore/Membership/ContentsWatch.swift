@@ -63,7 +63,8 @@ package final class ContentsWatch: CorePart {
     private var chunks = ContentsRecovery()
 
     init(_ table: GroupTable, book: IncidentBook, disks: DiskWatch) {
-        (self.book, self.disks) = (book, disks)
+        self.book = book
+        self.disks = disks
         super.init(table)
     }
 
@@ -93,6 +94,7 @@ package final class ContentsWatch: CorePart {
         guard !self.table.hasDropped(id) else { return }
         self.chunks.progress[id] = progress
         if let owed = self.chunks.owed[id], progress.round >= owed {
+            // The space may have completed an earlier round than the latest, and then still owes the next one.
             self.chunks.owed[id] = progress.round < self.chunks.round ? progress.round + 1 : nil
         }
     }
@@ -135,10 +137,15 @@ package final class ContentsWatch: CorePart {
     /// Whether the space has completed the round. A space that waits for an absent primary cannot be checked, and
     /// counts as complete, so that it does not hold up the others.
     private func hasCompleted(_ round: UInt64, in id: GroupID) -> Bool {
-        !self.owes(round, in: id) || self.table.groups[id].map { self.table.isStranded($0) } ?? false
+        guard self.owes(round, in: id) else { return true }
+        guard let group = self.table.groups[id] else { return false }
+        return self.table.isStranded(group)
     }
 
-    private func owes(_ round: UInt64, in id: GroupID) -> Bool { self.chunks.owed[id] ?? .max <= round }
+    private func owes(_ round: UInt64, in id: GroupID) -> Bool {
+        guard let earliest = self.chunks.owed[id] else { return false }
+        return earliest <= round
+    }
 
     /// Whether a peer has said since its return that it holds the chunks. A peer whose program is too old to be asked
     /// is assumed to hold them.
@@ -146,8 +153,9 @@ package final class ContentsWatch: CorePart {
         guard !self.chunks.groups.isEmpty, let at = self.roster.place(ofPeer: node),
             self.roster.peers[at].version >= Feature.contentInquiries.version
         else { return true }
-        return self.chunks.inquiries[node].map { $0.isAnswered && $0.connectedAt == self.roster.peers[at].connectedAt }
-            ?? false
+        guard let inquiry = self.chunks.inquiries[node] else { return false }
+        // An answer on an earlier connection says nothing about the chunks that the peer has missed since.
+        return inquiry.isAnswered && inquiry.connectedAt == self.roster.peers[at].connectedAt
     }
 
     /// Whether the node's chunks allow it a vote in the group. Buckets wait for them, and so does the system group,
@@ -170,6 +178,7 @@ package final class ContentsWatch: CorePart {
         self.chunks.tickedAt = self.now
         let isCutOff = !self.chunks.groups.isEmpty && !self.reachesSystemMajority
         if isCutOff || pause > Self.longestContentsPause { self.chunks.returnRound = nil }
+        // An older catalog may lack buckets, which the round would then not check.
         if self.chunks.returnRound == nil, !isCutOff, self.table.isCatalogCurrent {
             self.chunks.returnRound = self.beginContentsRound()
         }
@@ -221,7 +230,10 @@ package final class ContentsWatch: CorePart {
     /// Notes whether a bucket has applied anything. It is called at the end of the bucket's turn.
     func noteApplied(in group: Group) {
         let shown = group.isSound ? group.appliedIndex : nil
-        if shown != group.shownIndex { (group.shownIndex, self.chunks.hasApplied) = (shown, true) }
+        if shown != group.shownIndex {
+            group.shownIndex = shown
+            self.chunks.hasApplied = true
+        }
     }
 
     // MARK: Peers
@@ -258,6 +270,8 @@ package final class ContentsWatch: CorePart {
         guard !self.chunks.questions.isEmpty, self.system.hasState else { return }
         var unanswered: [ContentsRecovery.Question] = []
         for var question in self.chunks.questions {
+            // The round begins only when this node knows all buckets that the asker knows. Otherwise it would vouch for
+            // chunks that it has never looked for.
             if question.round == nil, self.system.appliedIndex >= question.catalogIndex {
                 question.round = self.beginContentsRound()
             }

@@ -18,6 +18,7 @@ struct DiskIdentity {
 
     init(_ configuration: NodeConfiguration, beganEmpty: Bool) {
         self.beganEmpty = beganEmpty
+        // A complete file of peers' runs shows that this disk has met the others before, even if its journal is empty.
         self.isNewborn =
             beganEmpty && !configuration.peerRuns.isComplete && configuration.founders.contains(configuration.me)
         self.refusesToFound = self.isNewborn && !configuration.mayFound

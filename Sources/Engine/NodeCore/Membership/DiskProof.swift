@@ -72,6 +72,7 @@ package final class DiskProof: CorePart {
         let member = self.roster.peers[at].member
         self.roster.peers[at].history = history
         self.roster.peers[at].isStale = !self.runMemory.runs.knows(member, as: history)
+        // A stale history is not noted, because that would make the old copy look like the newest one.
         if !self.roster.peers[at].isStale, self.runMemory.runs.note(member, history.last) { self.runMemory.changed() }
         // The peer is told what this node remembers in either case, so that a stale one finds out.
         self.roster.peers[at].owesVersion = self.runMemory.version
@@ -92,6 +93,8 @@ package final class DiskProof: CorePart {
         if self.identity.isNewborn, !others.isEmpty {
             return self.loseDisk(seenBy: self.roster.peers[at].member.node, runs)
         }
+        // A former disk of this node has used this run number. With it, new commands would look like retries, so the
+        // node starts again with a higher one.
         if !self.isMember, others.contains(where: { ($0.marks.last?.run ?? 0) >= self.configuration.run }) {
             self.identity.lose()
             return self.effects.events.append(.runBehind(self.runMemory.runs.latestRun(of: me.node)))
@@ -112,6 +115,7 @@ package final class DiskProof: CorePart {
             guard self.runMemory.runs.add(known.member, mark) else { continue }
             self.runMemory.changed()
             guard let at else { continue }
+            // A missing start from before the peer's present one shows that its disk is an old copy.
             if mark.run <= self.roster.peers[at].history.last.run { self.roster.peers[at].isStale = true }
             self.roster.peers[at].owesVersion = self.runMemory.version
         }
@@ -144,6 +148,8 @@ package final class DiskProof: CorePart {
         }
         if group.contradicting.term != term { group.contradicting = (term, []) }
         group.contradicting.members.insert(member)
+        // If a majority contradicts this leader, it is the odd one. It blames a follower only after it has committed in
+        // its term, which shows that a majority shares its history.
         if Quorum.decides(group.replica.membership, { group.contradicting.members.contains($0) }) {
             self.loseDisk(seenBy: member.node, self.runMemory.runs)
         } else if group.replica.hasCommittedInTerm {
@@ -197,6 +203,7 @@ package final class DiskProof: CorePart {
         guard !self.identity.isLost, !self.identity.refusesToFound else { return }
         self.considerProof()
         for at in self.roster.peers.indices where self.roster.peers[at].isConnected {
+            // Until the peer's landmarks have arrived, it may be of another history, and must not be told of runs.
             guard !self.roster.peers[at].owesGreeting else { continue }
             guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.roster.peers[at].owesVersion = nil
@@ -222,6 +229,8 @@ package final class DiskProof: CorePart {
     private func considerProof() {
         guard !self.identity.isProven, self.rollback == nil, !self.waitsForStrangers else { return }
         let me = self.configuration.me.node
+        // A peer counts only when what it has told is in this node's file. Otherwise a power cut could make this node
+        // forget runs that it vouches for.
         let heard = self.roster.peers.filter { $0.hasNoted && $0.heardVersion <= self.runMemory.durableVersion }
         let full = heard.filter(\.remembersAll).map(\.member.node)
         let voters = self.table.systemMembers
@@ -353,6 +362,8 @@ extension DiskProof {
         let mayBeReplaced =
             self.identity.isProven && self.roster.presence.mayHaveBeenReplaced(now: self.now)
             && runs.latestRun(of: me.node) > self.configuration.run
+        // An empty or retired disk has nothing to restore from, and a process that may have been replaced must not act
+        // on files that another one uses.
         guard !self.identity.beganEmpty, !runs.isRetired(me), !mayBeReplaced else {
             return self.loseDisk(seenBy: node, runs)
         }
@@ -402,8 +413,11 @@ extension DiskProof {
             return
         }
         let state: LogReport.State =
-            self.rollback.map { $0.isLossAccepted ? .acceptsLoss : .rolledBack }
-            ?? (self.identity.isProven ? .sound : .unproven)
+            if let rollback {
+                rollback.isLossAccepted ? .acceptsLoss : .rolledBack
+            } else {
+                self.identity.isProven ? .sound : .unproven
+            }
         let report = LogReport(
             state, members: self.system.replica.membership, membersIndex: self.system.replica.membershipIndex,
             logs: self.diskLogs, restoration: self.restoration)
@@ -451,13 +465,19 @@ extension DiskProof {
     /// Whether the voter is present with its own disk, even if that is an older copy.
     private func hasOwnDisk(_ voter: MemberID) -> Bool {
         voter == self.configuration.me
-            || self.reportingPeer(for: voter).map { $0.member == voter && ($0.logReport!.isRolledBack || !$0.isStale) }
-                ?? false
+            || self.hasReportedOwnDisk(voter)
+    }
+
+    private func hasReportedOwnDisk(_ voter: MemberID) -> Bool {
+        guard let peer = self.reportingPeer(for: voter), peer.member == voter else { return false }
+        // A stale disk that does not report a rollback is an empty one under the old name.
+        return peer.logReport!.isRolledBack || !peer.isStale
     }
 
     func superviseRollback() {
         guard let rollback = self.rollback, !self.identity.isLost else { return }
-        let (me, voters) = (self.configuration.me, self.table.systemMembers)
+        let me = self.configuration.me
+        let voters = self.table.systemMembers
         if rollback.askedAt.map({ self.now - $0 >= Self.reportInterval }) ?? true {
             self.rollback!.askedAt = self.now
             for at in self.roster.peers.indices where self.roster.peers[at].owesVersion == nil {
@@ -469,11 +489,15 @@ extension DiskProof {
             return self.loseDisk(seenBy: rollback.seenBy, self.runMemory.runs)
         }
         let absent = self.absentVoters
+        // An absent voter may have the most advanced log, so only an operator can decide to go on without it.
+        guard absent.isEmpty || rollback.isLossAccepted, voters.voters.contains(me) else {
+            return self.sayThatItWaits()
+        }
         // Nothing is restored while a majority's disks are intact: those nodes are only starting, and will be sound in
         // a moment.
-        guard absent.isEmpty || rollback.isLossAccepted, voters.voters.contains(me),
-            !Quorum.decides(voters, { self.intactState(of: $0) != nil }), Quorum.decides(voters, self.hasOwnDisk)
-        else { return self.sayThatItWaits() }
+        guard !Quorum.decides(voters, { self.intactState(of: $0) != nil }) else { return self.sayThatItWaits() }
+        // Without a majority that has its own disks, old or not, the groups could elect nobody.
+        guard Quorum.decides(voters, self.hasOwnDisk) else { return self.sayThatItWaits() }
 
         let reports = voters.voters.filter { $0 != me && self.hasOwnDisk($0) }.map {
             ($0, self.reportingPeer(for: $0)!)
@@ -506,7 +530,8 @@ extension DiskProof {
     /// Continues without the absent voters, and without whatever only they have.
     package func acceptLoss() {
         guard self.rollback != nil else { return }
-        (self.rollback!.isLossAccepted, self.rollback!.askedAt) = (true, nil)
+        self.rollback!.isLossAccepted = true
+        self.rollback!.askedAt = nil
     }
 }
 

@@ -30,7 +30,8 @@ package final class HistoryJudge: CorePart {
     private var splits: [Split] = []
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof) {
-        (self.book, self.proof) = (book, proof)
+        self.book = book
+        self.proof = proof
         self.landmarks = LandmarkKeeper(table)
         super.init(table)
     }
@@ -47,6 +48,7 @@ package final class HistoryJudge: CorePart {
     /// Sends this node's landmarks. Call it before anything else is sent on a new connection.
     func greet(_ at: Int, in run: RunMark) {
         let peer = self.roster.peers[at]
+        // A split holds for one run of one disk. Any other is judged anew by its landmarks.
         self.splits.removeAll { $0.member.node == peer.member.node && ($0.member != peer.member || $0.run != run) }
         self.landmarks.forget(peer.member.node)
         self.roster.peers[at].owesGreeting = min(peer.version, self.configuration.version) >= Feature.landmarks.version
@@ -90,6 +92,7 @@ package final class HistoryJudge: CorePart {
 
     /// The replica itself has found a contradiction.
     func foundContradiction(in group: Group, at index: LogIndex, with member: MemberID) {
+        // An older program knows no splits, so the rule from before version 10 applies to it.
         guard let at = self.roster.place(ofPeer: member.node), self.roster.peers[at].member == member,
             self.roster.peers[at].version >= Feature.landmarks.version
         else {
@@ -120,12 +123,15 @@ package final class HistoryJudge: CorePart {
     private func supervise(_ at: Int) {
         let split = self.splits[at]
         guard self.table.groups[split.group]?.isLeader == true, let group = self.table.wake(split.group) else { return }
+        // Believing that it leads is not enough, since the other history has a leader too. Only a read that a majority
+        // confirms, without the peer, shows that this history is the one that serves.
         guard split.confirmedTerm == group.replica.term else {
             if let question = split.question, self.now - question.asked < self.roster.patienceForAnswer { return }
             let ticket = self.turn.nextTicket()
             self.splits[at].question = (ticket, group.replica.term, self.now)
             return group.replica.read(ticket: ticket, now: self.now, into: &group.effects)
         }
+        // The incident is recorded first, so that no history is given up without a trace.
         if self.book.recordsAbandoned(split.member.node), self.roster.isWithinReach(split.member.node) {
             self.send(.setAside(split.group), to: split.member)
         }

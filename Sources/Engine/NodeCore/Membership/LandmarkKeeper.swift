@@ -32,6 +32,8 @@ final class LandmarkKeeper: CorePart {
     private func noteAgreed(in group: Group) {
         let before = group.landmarks.last
         // A new era may commit entries that the one before had replaced.
+        // Only agreed entries are landmarks. Others can be replaced within one history, and would make sound nodes look
+        // split.
         guard let end = group.landmark(at: group.replica.agreedIndex), end.index > 0, end != before,
             end.term.era == group.replica.term.era
         else { return }
@@ -40,6 +42,7 @@ final class LandmarkKeeper: CorePart {
         group.landmarks.add(end)
         guard group.landmarks.last != before else { return }
         self.hasUnsaved = true
+        // Peers are told only of a term's opening, so that ordinary commits cause no messages.
         guard isOpening else { return }
         let news = HistoryMessage(.landmarks(LandmarkTable([group.id: group.landmarks.newest])))
         for node in self.listeners { self.effects.messages.append((node, .history(news))) }
@@ -109,6 +112,8 @@ final class LandmarkKeeper: CorePart {
         guard let end = group.landmarks.last else { return nil }
         return theirs.all.first { landmark in
             if group.landmarks.contradict(landmark) { return true }
+            // Beyond its last landmark, this log may have entries that are not agreed. And eras are not compared,
+            // because `space recover` gives up agreed entries on purpose.
             guard landmark.index <= end.index, landmark.term.era == end.term.era else { return false }
             return group.landmark(at: landmark.index)?.contradicts(landmark) ?? false
         }?.index
@@ -124,7 +129,8 @@ final class LandmarkKeeper: CorePart {
             case .append(let append) = message.body
         else { return false }
         return append.entries.contains { entry in
-            entry.index <= end.index && group.replica.term(at: entry.index) ?? entry.term != entry.term
+            guard entry.index <= end.index, let term = group.replica.term(at: entry.index) else { return false }
+            return term != entry.term
         }
     }
 }

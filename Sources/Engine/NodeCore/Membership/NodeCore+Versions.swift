@@ -13,10 +13,13 @@ import Replication
 /// refuse an older program, and it ends by itself when it reaches such an entry.
 extension NodeCore {
     func considerVersion() {
+        // There is nothing to raise at this program's own version. If the agreed one is later, `knows` ends the node.
         guard self.table.agreedVersion != self.configuration.version, self.table.knows(self.table.agreedVersion) else {
             return
         }
         let system = self.table.wake(.system)!
+        // A decision must rest on the newest catalog, which lists the nodes that have to know the version, and only one
+        // is under way at a time.
         guard system.isLeader, system.replica.hasCommittedInTerm, system.hasState,
             system.appliedIndex == system.replica.commitIndex, !self.decisions.hasUndecided(system),
             !self.table.awaitsClocks(of: system)

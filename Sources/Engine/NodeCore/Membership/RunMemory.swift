@@ -27,11 +27,14 @@ struct RunMemory {
         guard self.version > self.durableVersion, self.writing == nil else { return nil }
         if let failedAt, now - failedAt < .seconds(1) { return nil }
         self.writing = self.version
+        // `runs` may change during the write, so what the file will hold is kept apart. Peers are told only what is
+        // durable.
         self.pending = self.runs
         return (self.runs.file, self.version)
     }
 
     mutating func written(_ version: UInt64) {
+        // A result for another version must not make this one count as durable.
         guard self.writing == version else { return }
         self.writing = nil
         self.failedAt = nil

@@ -92,6 +92,7 @@ struct AwaitedAnswer {
             if timed.number == number { self.roundTrip.add(now - timed.at) }
             self.timed = nil
         }
+        // Only the latest question ends the wait, because only that one travels behind all that was sent.
         if self.question?.number == number { self.end(now: now) }
     }
 
@@ -143,6 +144,7 @@ struct AwaitedAnswer {
     ///
     /// - Parameter isSilent: no heartbeat datagram is arriving from the peer, so it is asked on the connection instead.
     mutating func nextQuestion(now: Instant, isSilent: Bool) -> UInt64? {
+        // One question is open at a time, so that a peer that does not answer is not flooded.
         guard self.question == nil else { return nil }
         let isDue = self.waited(now: now) >= Self.askAfter && now - self.connectedAt >= self.settledAfter
         let pause = self.roundTrip.isRising ? 0 : Self.probeInterval

@@ -101,10 +101,13 @@ package struct ClientRegister: Sendable {
     }
 
     package mutating func receive(_ report: ClientReport, from peer: NodeID) {
+        // Peers may be set up with another floating address, whose clients are not this one's.
         guard report.clients.address == self.address else { return }
         let isFirstHand = report.holder == peer
         // A report that was handed on may be older than the one that is here.
         guard isFirstHand || self.report(of: report.holder) == nil else { return }
+        // The holder has finished its rounds, so the older clients need no more tickles. A host that holds the address
+        // itself keeps them for its own rounds.
         if isFirstHand, report.replacesOthers, self.tenure == nil { self.reports = [] }
         self.keep(ClientReport(holder: report.holder, replacesOthers: false, clients: report.clients))
         // The rounds begin again, but keep their distance from the last one.

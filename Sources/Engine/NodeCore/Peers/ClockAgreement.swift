@@ -39,7 +39,9 @@ struct ClockAgreement {
     /// Tracks the furthest time that a majority has reached. Caches follow that time even while the clocks differ, as
     /// hardware clocks do by some seconds.
     mutating func note(reached: WallTime, now: Instant) {
-        guard reached.nanoseconds > 0, reached >= self.highest?.projected(to: now) ?? reached else { return }
+        guard reached.nanoseconds > 0 else { return }
+        // The highest reading is kept through a step back, since the step is measured from it.
+        if let highest, reached < highest.projected(to: now) { return }
         self.highest = ClockReading(reached, at: now)
     }
 

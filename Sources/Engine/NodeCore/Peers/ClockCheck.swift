@@ -32,6 +32,7 @@ struct ClockCheck {
         guard majority > 0, let agreeing else { return false }
         let offset = sorted[agreeing + majority / 2]
         let isOff = offset.magnitude > UInt64(Self.maxSkew)
+        // While the verdict stays the same, the offset is kept current, and any change that was beginning is forgotten.
         guard isOff != (self.ahead != nil) else {
             self.changesSince = nil
             if isOff { self.ahead = -offset }

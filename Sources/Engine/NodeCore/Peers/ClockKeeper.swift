@@ -61,11 +61,13 @@ final class ClockKeeper: CorePart {
         let time = self.table.time(of: group)
         var clock = state.clock
         if let jump = self.table.unloggedJump(of: group), self.table.mayLogJumps(of: group) { clock.noteJump(jump) }
+        // The state refuses to go back by more than its logged jumps, so such an entry would have no effect.
         guard clock.setBack(to: target, at: time) != nil else { return nil }
 
         let isStepLogged = clock.hasRecentStepBack(at: time)
         let error = group.clock.time.distance(to: target)
         let step = self.agreement.stepBack(now: self.now)
+        // A step back that explains the whole error is logged first, so that a later leader knows of it too.
         if !isStepLogged, step > self.rules.leap, step + Self.tolerance >= error { return .stepBack }
 
         guard agreedFor >= (isStepLogged ? self.rules.patience : self.rules.patienceWithoutStep) else { return nil }

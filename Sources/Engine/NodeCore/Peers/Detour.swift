@@ -30,7 +30,9 @@ struct Detour {
             let isRepeated = self.endedAt.map { now - $0 < .seconds(3) + 2 * self.delay } ?? false
             self.delay = isRepeated ? min(2 * self.delay, Self.longestPause) : Self.shortestDelay
         }
-        guard now >= self.nextRequest?.at ?? self.neededSince! + self.delay else { return false }
+        // The first request waits for the delay, and each later one for its pause.
+        let dueAt = self.nextRequest?.at ?? self.neededSince! + self.delay
+        guard now >= dueAt else { return false }
         let pause = self.nextRequest.map { min(2 * $0.pause, Self.longestPause) } ?? patience
         self.nextRequest = (now + pause, pause)
         return true

@@ -43,6 +43,8 @@ package struct FailureDetector: Sendable {
     package mutating func heard(
         _ node: NodeID, at instant: Instant, coreAge: Nanoseconds, syncAge: Nanoseconds, isDatagram: Bool = true
     ) {
+        // The heartbeat thread goes on while the core or the disk hangs. If its beats counted, such a leader would
+        // never be replaced.
         guard coreAge < self.options.sickAfter, syncAge < self.options.sickAfter else { return }
         guard let at = self.links.firstIndex(where: { $0.node == node }) else {
             self.links.append(
@@ -52,6 +54,7 @@ package struct FailureDetector: Sendable {
             return
         }
         if isDatagram { self.links[at].lastDatagram = max(self.links[at].lastDatagram, instant) }
+        // The same beat may be passed in again. An interval of 0 would shorten the timeout.
         guard instant > self.links[at].lastBeat else { return }
         // An outage of either node is one long interval that says little about the link, so intervals are capped at the
         // timeout. A link that has become slow is still learned, in a few steps.

@@ -57,7 +57,8 @@ package final class LeaderEligibility: CorePart {
     private(set) var clockCheck = ClockCheck()
 
     init(_ table: GroupTable, proof: DiskProof, disks: DiskWatch) {
-        (self.proof, self.disks) = (proof, disks)
+        self.proof = proof
+        self.disks = disks
         super.init(table)
     }
 
@@ -102,7 +103,9 @@ extension LeaderEligibility {
     func superviseClock() {
         let voters = self.table.wake(.system)!.replica.membership.voters
         // An incident that is open is followed to its end, also by a node that has lost its vote, or all peers but one.
-        let isJudged = voters.count > 2 && voters.contains(self.configuration.me) || self.clockCheck.ahead != nil
+        // With two voters, nobody can tell which clock is wrong.
+        let hasArbiters = voters.count > 2 && voters.contains(self.configuration.me)
+        let isJudged = hasArbiters || self.clockCheck.ahead != nil
         guard self.turn.ticks % 16 == 0, isJudged else { return }
         let majority = min(voters.count / 2 + 1, voters.count { $0 != self.configuration.me })
         let others = self.roster.peers.lazy.filter { voters.contains($0.member) }.map { $0.clock.reading(at: self.now) }
@@ -145,6 +148,7 @@ extension LeaderEligibility {
         let me = self.configuration.me
         let reached = self.roster.peers.filter { $0.isConnected && !$0.isUnreachable }
         let ends = reached.filter { peer in reached.contains { peer.cannotReach($0) && $0.cannotReach(peer) } }
+        // A node that is unproven, stopping, or has a bad disk would have to hand the groups on at once.
         guard !ends.isEmpty, self.proof.identity.isProven, !self.turn.isStopping, self.disks.disk.isWell,
             !self.disks.slowDisk.isSlow
         else {
@@ -159,6 +163,7 @@ extension LeaderEligibility {
             let voters = group.replica.membership.voters
             return ends.contains { $0.member == group.replica.leader } && voters.contains(me) && group.isSound
                 && !group.replica.isReluctant && !self.table.isKeptOut(me, of: group.id)
+                // Only the bridge with the lowest number asks, or several would take the group from each other.
                 && !bridges.contains { $0.node < me.node && voters.contains($0) }
         }.map(\.id)
     }

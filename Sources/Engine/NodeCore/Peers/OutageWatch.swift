@@ -27,7 +27,9 @@ package final class OutageWatch: CorePart {
     private(set) var isolation = Isolation()
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, disks: DiskWatch) {
-        (self.book, self.proof, self.disks) = (book, proof, disks)
+        self.book = book
+        self.proof = proof
+        self.disks = disks
         super.init(table)
     }
 
@@ -43,13 +45,21 @@ package final class OutageWatch: CorePart {
         var isAnyUnreachable = false
         for at in self.roster.peers.indices {
             let isUnreachable = self.roster.peers[at].isUnreachable
-            self.roster.peers[at].unreachableSince =
-                isUnreachable ? self.roster.peers[at].unreachableSince ?? self.now : nil
+            if !isUnreachable {
+                self.roster.peers[at].unreachableSince = nil
+            } else if self.roster.peers[at].unreachableSince == nil {
+                self.roster.peers[at].unreachableSince = self.now
+            }
             isAnyUnreachable = isAnyUnreachable || isUnreachable
         }
         let hasMajority = !isAnyUnreachable || self.table.canDecide(self.system)
         if hasMajority, self.proof.identity.isProven { self.isolation.hasHadMajority = true }
-        self.isolation.since = hasMajority ? nil : self.isolation.since ?? self.now
+        if hasMajority {
+            self.isolation.since = nil
+        } else if self.isolation.since == nil {
+            self.isolation.since = self.now
+        }
+        // An outage that is in force is always reviewed, or it would never end.
         let mayBeOut = self.isolation.hasHadMajority && isAnyUnreachable || self.table.archiveDemand.isFenced
         guard mayBeOut || self.outage != Outage() else { return }
 
@@ -75,6 +85,8 @@ package final class OutageWatch: CorePart {
         self.effects.events.append(.outageChanged)
     }
 
+    /// Whether only this node's link to the peer is broken, so that clients would do better at another node. Older
+    /// programs do not report whom they cannot reach, so their silence is no evidence.
     private func isReachedOnlyByOthers(_ peer: Peer) -> Bool {
         self.roster.isUnreachable(peer, for: Self.patienceForMajority + 8 * self.roster.roundTrip) && peer.run != 0
             && self.roster.peers.contains {
@@ -105,35 +117,51 @@ package final class OutageWatch: CorePart {
     /// The nodes for lack of which the space is out of service. Nil if it is in service as far as this node can tell,
     /// and empty if it lacks only a leader. The health verdict and the ledger both go by this.
     func nodesLacking(at entrance: Entrance) -> [NodeID]? {
-        let (leader, copy) = (entrance.servedBy?.leader, entrance.copy)
+        let leader = entrance.servedBy?.leader
+        let copy = entrance.copy
         func voters(of id: GroupID) -> [MemberID] { self.table.members(of: id).voters }
         func absent(from id: GroupID) -> [NodeID] { voters(of: id).filter { !self.roster.reaches($0) }.map(\.node) }
         let isAnyAway = self.roster.peers.indices.contains { self.roster.peers[$0].isUnreachable }
-        if entrance.isOutOfReach || self.isolation.since != nil && !self.table.canDecide(entrance) {
+
+        // The causes are tried from the widest to the narrowest, so that an outage is blamed on the nodes that must
+        // return first. The first is that this node is cut off from the cluster.
+        let lacksClusterMajority = self.isolation.since != nil
+        if entrance.isOutOfReach || lacksClusterMajority && !self.table.canDecide(entrance) {
             return absent(from: .system)
         }
+        // A space that elects its leader can lack its own majority while the cluster has one.
         if isAnyAway, self.catalog.records.ofAppointed(entrance.id) == nil, !self.table.canDecide(entrance) {
             return absent(from: entrance.id)
         }
+        // The leader has announced that too few disks take writes.
         if self.disks.lacksDisks(entrance) { return voters(of: entrance.id).map(\.node) }
-        if self.disks.lacksCopies(entrance)
-            || (isAnyAway || leader == nil) && copy.map(self.disks.awaitsCopy) == true
-        {
+        // Writes are refused below `min-copies`, or wait for a copy that has to make up for a missing one.
+        let mayAwaitCopy = isAnyAway || leader == nil
+        if self.disks.lacksCopies(entrance) || mayAwaitCopy && copy.map(self.disks.awaitsCopy) == true {
             return absent(from: entrance.id)
                 + voters(of: entrance.id).map(\.node).filter { self.disks.diskLevel(of: $0).isFailing }
         }
         if let unable = self.writersLacking(in: entrance.id) { return unable }
         guard let leader else { return [] }
+
+        // There is a leader, which serves nobody if it has halted before a command, or its log stays closed.
         if let command = copy?.halt?.command, let subject = self.catalog.crashes[command],
             subject.testimony(of: leader) != nil
         {
             return subject.halted.map(\.node)
         }
         if self.lacksLog(entrance) { return voters(of: entrance.id).map(\.node) }
+        // A new leader serves only once it has committed in its term.
         if let copy, copy.isLeader { return copy.replica.hasCommittedInTerm ? nil : [] }
-        let isLost = self.roster.place(ofPeer: leader).map { self.roster.peers[$0].isUnreachable } == true
-        return isLost || copy?.suspected.contains { $0.node == leader && $0.term == entrance.servedBy?.term } == true
-            ? [leader] : nil
+        return self.isLost(leader, at: entrance) ? [leader] : nil
+    }
+
+    /// Whether the known leader is out of reach, or suspected in its present term. A leader that has restarted is
+    /// reachable again, but leads nothing.
+    private func isLost(_ leader: NodeID, at entrance: Entrance) -> Bool {
+        if let at = self.roster.place(ofPeer: leader), self.roster.peers[at].isUnreachable { return true }
+        guard let copy = entrance.copy else { return false }
+        return copy.suspected.contains { $0.node == leader && $0.term == entrance.servedBy?.term }
     }
 
     /// The copies that cannot write, if failed disks leave too few that can. Every node must see this for itself, because

@@ -20,8 +20,11 @@ package final class PeerWatch: CorePart {
         _ table: GroupTable, book: IncidentBook, decisions: Decisions, proof: DiskProof, disks: DiskWatch,
         bulk: BulkTraffic, health: HealthSurvey, detector: FailureDetector
     ) {
-        (self.decisions, self.proof, self.disks) = (decisions, proof, disks)
-        (self.bulk, self.health) = (bulk, health)
+        self.decisions = decisions
+        self.proof = proof
+        self.disks = disks
+        self.bulk = bulk
+        self.health = health
         self.clocks = ClockKeeper(table)
         self.histories = HistoryJudge(table, book: book, proof: proof)
         self.detector = detector
@@ -46,6 +49,8 @@ package final class PeerWatch: CorePart {
         let run = history.last.run
         let before = self.roster.peers[at].run
         let isSame = member == self.roster.peers[at].member && history.last == self.roster.peers[at].history.last
+        // A node can restart before it is missed. Its earlier run is suspected all the same, because the new one leads
+        // nothing.
         if before != 0, !isSame, !self.roster.peers[at].isSuspected {
             self.suspect(member.node, run: before, .restarted)
         }
@@ -59,6 +64,7 @@ package final class PeerWatch: CorePart {
         }
         if member != self.roster.peers[at].member {
             self.roster.peers[at].member = member
+            // The note of this node's run was on the peer's former disk.
             self.roster.peers[at].hasNoted = false
         }
         self.roster.peers[at].run = run
@@ -84,7 +90,8 @@ package final class PeerWatch: CorePart {
 
     /// Exchanges suspicions with a peer that has connected.
     func greet(_ at: Int, isSame: Bool) {
-        let (member, run) = (self.roster.peers[at].member, self.roster.peers[at].run)
+        let member = self.roster.peers[at].member
+        let run = self.roster.peers[at].run
         if self.roster.peers[at].isMissed {
             self.roster.peers[at].isMissed = false
             self.roster.tellSuspicion(of: member.node, run: run, isLost: false)
@@ -100,6 +107,7 @@ package final class PeerWatch: CorePart {
 
     /// The connection ended, and nobody listens where the peer did.
     package func peerRefused(_ node: NodeID) {
+        // A peer that was never connected may only not have started yet.
         guard let at = self.roster.place(ofPeer: node), !self.roster.peers[at].isRefused,
             self.roster.peers[at].run != 0
         else { return }
@@ -461,6 +469,7 @@ extension PeerWatch {
         let count = self.roster.peers.count(where: { peer in
             peer.refusedUsAt.map { self.now - $0 < Self.memory } ?? false
         })
+        // With a single peer there is no majority of the others, so the refusal by all peers counts too.
         if self.proof.identity.isProven, self.roster.presence.wasAway(now: self.now),
             count * 2 > self.roster.peers.count + 1 || count == self.roster.peers.count
         {

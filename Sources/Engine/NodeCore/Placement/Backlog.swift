@@ -64,6 +64,7 @@ struct Backlog {
 
     mutating func trim(now: Instant) {
         while let first = self.notices.first, self.bytes > Self.maxBytes || now - first.given > Self.maxAge {
+            // The index is remembered, so that a guest that has missed these notices is told so.
             self.forgotten = first.position.index
             self.bytes -= first.memoryBytes
             self.notices.removeFirst()
@@ -92,7 +93,11 @@ struct Backlog {
                     bytes: notice.bytes)
             }
         }
-        if hasSession { (mark.run, mark.next) = (report.stream.run, report.stream.lastSequence + 1) }
+        // A session of another run of the node must not move this stream's bookmark, or replies would be skipped.
+        if hasSession {
+            mark.run = report.stream.run
+            mark.next = report.stream.lastSequence + 1
+        }
         mark.heard = end
         return report
     }
@@ -101,6 +106,7 @@ struct Backlog {
 extension Bookmark {
     fileprivate func stream(in sessions: SessionTable) -> Report.Stream {
         guard let session = sessions.sessions.first(where: { $0.node == self.node }),
+            // The replies of another run must never be given to this run's clients.
             OriginStream.nodeRun(session.run) == OriginStream.nodeRun(self.run)
         else { return Report.Stream() }
         var stream = Report.Stream(run: session.run, lastSequence: session.lastSequence)

@@ -22,7 +22,9 @@ struct GivenUpCopies {
 
     /// - Returns: whether that copy was being written.
     mutating func written(_ id: GroupID, isDurable: Bool, now: Instant) -> Bool {
+        // The same result also answers the writing of a cut-off tail, which the caller then handles.
         guard self.stages[id] == .writing else { return false }
+        // A copy whose file was refused is not deleted, and is written again after a pause.
         self.stages[id] = isDurable ? .kept : .refused(at: now)
         return true
     }

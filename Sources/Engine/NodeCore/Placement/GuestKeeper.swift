@@ -30,8 +30,13 @@ package final class GuestKeeper: CorePart {
         _ table: GroupTable, journal: JournalBatcher, proof: DiskProof, disks: DiskWatch,
         desk: ClientDesk, tails: TailKeeper, checkpoints: CheckpointWriter, reception: Reception
     ) {
-        (self.journal, self.proof, self.disks) = (journal, proof, disks)
-        (self.desk, self.tails, self.checkpoints, self.reception) = (desk, tails, checkpoints, reception)
+        self.journal = journal
+        self.proof = proof
+        self.disks = disks
+        self.desk = desk
+        self.tails = tails
+        self.checkpoints = checkpoints
+        self.reception = reception
         super.init(table)
     }
 
@@ -59,7 +64,11 @@ package final class GuestKeeper: CorePart {
         } else {
             self.keepVisiting(guest)
         }
-        guest.unservedSince = guest.servedBy == nil ? guest.unservedSince ?? self.now : nil
+        if guest.servedBy != nil {
+            guest.unservedSince = nil
+        } else if guest.unservedSince == nil {
+            guest.unservedSince = self.now
+        }
         if self.desk.service.isWatching(guest) { self.desk.measure(at: guest) }
         self.desk.giveTurns(in: guest)
         if guest.paged != nil { self.desk.refuseReads(ofPagesAt: guest) }
@@ -73,7 +82,7 @@ package final class GuestKeeper: CorePart {
         // Commands wait until the channel has sent all. A blocking pop that overtook the message about what its client
         // waits for would find nothing, and nobody would wake it.
         guest.origin.seal(now: self.now)
-        return guest.channel?.unsentBytes ?? 0 == 0
+        return (guest.channel?.unsentBytes ?? 0) == 0
     }
 
     /// No visit begins before a majority has recorded this run, since a report names a stream only by the run's number:
@@ -162,11 +171,11 @@ package final class GuestKeeper: CorePart {
                 self.roster.send(.leads(reception.term), of: id, to: member.node)
             }
         case .leads(let term):
-            guard let guest = self.table.guest(id), term >= guest.placement.floor.term,
-                term > guest.term || term == guest.term && guest.host == nil
-            else {
-                return
-            }
+            // A leader of a term below the floor, or below one already heard of, was deposed, and has an outdated
+            // state.
+            guard let guest = self.table.guest(id), term >= guest.placement.floor.term else { return }
+            let isNews = term > guest.term || term == guest.term && guest.host == nil
+            guard isNews else { return }
             self.endVisit(of: guest)
             guest.host = member.node
             guest.term = term
@@ -188,6 +197,7 @@ package final class GuestKeeper: CorePart {
                 if bytes.isEmpty { visitor.channel.owesWord = true }
                 for frame in frames { self.reception.receive(frame, from: visitor, of: group) }
             } else {
+                // The bytes belong to no present visit. The sender is told, so that it does not wait for an answer.
                 self.roster.send(.end(number: number), of: id, to: member.node)
             }
         case .end(let number):
@@ -266,6 +276,7 @@ package final class GuestKeeper: CorePart {
 
     private func deliver(_ stream: Report.Stream, through last: UInt64, at guest: Guest) {
         let first = stream.lastSequence + 1 - UInt64(stream.replies.count)
+        // Replies of another stream, or ones that begin after a gap, would be given to the wrong commands.
         guard stream.run == guest.origin.run, first <= guest.origin.firstUnapplied else { return }
         while !guest.origin.isEmpty, case let sequence = guest.origin.firstUnapplied,
             sequence <= min(last, stream.lastSequence)
@@ -284,6 +295,7 @@ package final class GuestKeeper: CorePart {
     /// Otherwise a late "I have the log up to 100" could be taken for an acknowledgement by the new, empty copy.
     private func offerCopy(of guest: Guest, to host: NodeID) -> Bool {
         let me = self.configuration.me.node
+        // An earlier copy must be durably gone, since a restart could otherwise take its log for that of the new one.
         guard guest.placement.wants(me), !guest.placement.holders.contains(me), self.table.followed.isCurrent,
             !self.givenUpCopies.isPending(guest.id), !self.journal.hasPendingMark(of: guest.id),
             self.startsWithPlacement(of: guest)
@@ -333,10 +345,14 @@ package final class GuestKeeper: CorePart {
     /// end of the group's turn.
     func considerGuest(of group: Group, _ host: Host) {
         guard !host.isBesideGuest else { return _ = self.table.guest(group.id) }
-        group.drainingSince = group.isDraining ? group.drainingSince ?? self.now : nil
-        guard group.isDraining, let placement = group.placement, !self.awaitsSQLSessions(of: group), !group.isMidEntry,
-            !group.origin.hasAttachedReads
-        else { return }
+        if !group.isDraining {
+            group.drainingSince = nil
+        } else if group.drainingSince == nil {
+            group.drainingSince = self.now
+        }
+        guard group.isDraining, let placement = group.placement, !self.awaitsSQLSessions(of: group) else { return }
+        // A guest could not continue an entry that is partly applied, or answer reads that are attached to a write.
+        guard !group.isMidEntry, !group.origin.hasAttachedReads else { return }
         self.becomeGuest(of: group, placement)
     }
 
@@ -419,9 +435,12 @@ extension GuestKeeper {
     func mayDeleteCopy(of id: GroupID) -> Bool {
         if self.givenUpCopies.takeKept(id) { return true }
         if self.givenUpCopies.isPending(id), !self.givenUpCopies.isRetryDue(id, now: self.now) { return false }
-        let (group, stored) = (self.table.groups[id], self.table.recovered[id])
+        let group = self.table.groups[id]
+        let stored = self.table.recovered[id]
         let lastIndex = group?.replica.lastIndex ?? stored?.end.index ?? 0
         let lastTerm = group?.replica.lastTerm ?? stored?.end.term ?? 0
+        // An ordinary copy's data is on the other holders. Only if the space has since begun anew, empty, may this be
+        // the last of it.
         guard lastIndex > 0, self.catalog.records[id]?.history.startedEmpty(after: lastTerm) == true else {
             return true
         }

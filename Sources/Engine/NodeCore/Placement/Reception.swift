@@ -51,6 +51,8 @@ final class Reception: CorePart {
         // A leader takes guests only once it has applied an entry of its own term. Only then does its state have
         // everything that earlier leaders have reported.
         let isOpen = group.isLeader && group.hasState && !host.isBesideGuest && applied.term == group.replica.term
+        // The visits end with the term or with the state that they began on. What they watch is noted only in that
+        // state.
         if let reception = host.reception, !isOpen || reception != (applied.term, group.stateVersion) {
             host.reception = nil
             for visitor in host.visitors { self.endVisit(of: visitor, to: group) }
@@ -62,6 +64,7 @@ final class Reception: CorePart {
             }
         }
         for visitor in host.visitors {
+            // A state in the middle of an entry matches no position that could be reported.
             if !group.isMidEntry { self.report(to: visitor, of: group, host) }
             while let message = visitor.channel.nextMessage() {
                 self.roster.send(message, of: group.id, to: visitor.bookmark.node)
@@ -73,12 +76,14 @@ final class Reception: CorePart {
 
     private func report(to visitor: Visitor, of group: Group, _ host: Host) {
         let end = group.appliedPosition
+        // A guest that has heard more from an earlier host must not see the state go back.
         guard end != visitor.told?.end, end >= visitor.bookmark.heard, !visitor.isBehind, !visitor.isDismissed else {
             return
         }
         var report = host.backlog.report(
             since: &visitor.bookmark, to: end, group.sessions, isWatching: !visitor.watched.isEmpty)
         let summaryVersion = visitor.state?.summaryVersion ?? 0
+        // A report without news for this guest is sent only now and then, to refresh its figures.
         if let told = visitor.told, told.run == report.stream.run, told.summaryVersion == summaryVersion,
             report.stream.replies.isEmpty,
             report.notices.isEmpty, !report.hasSkipped, self.now - told.at < Self.reportInterval
@@ -92,6 +97,7 @@ final class Reception: CorePart {
     }
 
     func beginVisit(_ number: UInt64, in term: Term, from bookmark: Bookmark, to id: GroupID) {
+        // A leader that does not take guests in that very term could answer from an outdated state.
         guard let group = self.table.wake(id), let host = group.host, host.reception?.term == term else {
             return self.roster.send(.end(number: number), of: id, to: bookmark.node)
         }

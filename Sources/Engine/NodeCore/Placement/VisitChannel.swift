@@ -13,9 +13,12 @@ struct VisitChannel {
     private var outgoing: [UInt8] = []
     /// How many bytes of `outgoing` have been sent.
     private var start = 0
-    private var (sent, acknowledged): (UInt64, UInt64) = (0, 0)
+    private var sent: UInt64 = 0
+    private var acknowledged: UInt64 = 0
     private var incoming: [UInt8] = []
-    private var (received, told): (UInt64, UInt64) = (0, 0)
+    private var received: UInt64 = 0
+    /// How much of `received` the other end has been told of.
+    private var told: UInt64 = 0
     /// A message goes out though there is nothing to send: it shows the other end whether it has everything.
     var owesWord = false
 
@@ -34,11 +37,13 @@ struct VisitChannel {
     /// The next message that may go out now.
     mutating func nextMessage() -> GuestMessage.Body? {
         let count = self.sent - self.acknowledged < Self.windowBytes ? min(self.unsentBytes, Self.pieceBytes) : 0
+        // An empty message acknowledges what has arrived. Without it, the other end's window would fill and never open.
         guard count > 0 || self.owesWord || self.received - self.told >= Self.windowBytes / 4 else { return nil }
         let message = GuestMessage.Body.bytes(
             number: self.number, offset: self.sent, received: self.received,
             Array(self.outgoing[self.start..<self.start + count]))
-        (self.owesWord, self.told) = (false, self.received)
+        self.owesWord = false
+        self.told = self.received
         self.sent += UInt64(count)
         self.start += count
         if self.start * 2 >= self.outgoing.count {
@@ -50,6 +55,8 @@ struct VisitChannel {
 
     /// - Returns: the frames that are complete now, or nil if earlier bytes are missing or a frame is malformed.
     mutating func receive(_ bytes: [UInt8], at offset: UInt64, acknowledging count: UInt64) -> [VisitFrame]? {
+        // After a lost message, the bytes would be read from the middle of a frame. An acknowledgement of more than was
+        // sent would make `sent - acknowledged` trap.
         guard offset == self.received, count <= self.sent else { return nil }
         self.acknowledged = max(self.acknowledged, count)
         self.received += UInt64(bytes.count)

@@ -122,15 +122,18 @@ extension VisitFrame {
     init(_ frame: UnsafeRawBufferPointer) throws {
         var reader = ByteReader(frame)
         func number() throws -> UInt64 { try reader.read(UInt64.self) }
+        // A peer may send any number, so sizes are clamped, and neither the conversion nor a later sum can overflow.
         func size() throws -> Int { try Int(min(number(), 1 << 50)) }
         func bytes() throws -> [UInt8] { try Array(reader.take(Int(reader.read(UInt32.self)))) }
         func list<Item>(_ take: () throws -> Item) throws -> [Item] {
             var items: [Item] = []
+            // No capacity is reserved, because the count comes from the peer. A false one ends with the bytes.
             for _ in 0..<(try reader.read(UInt32.self)) { items.append(try take()) }
             return items
         }
         func stream() throws -> Report.Stream {
             let stream = try Report.Stream(run: number(), lastSequence: number(), replies: list(bytes))
+            // The receiver computes the first reply's sequence from these two, which must not overflow or fall below 1.
             guard (UInt64(stream.replies.count)..<Message.numberLimit).contains(stream.lastSequence) else {
                 throw MalformedBytes("replies to commands that cannot be")
             }

@@ -63,11 +63,13 @@ struct AdmissionQueue {
         self.bytes -= request.command.count + Self.overhead
         let at = self.position(of: request.lane)!
         self.order[at].clients.remove(at: self.order[at].clients.firstIndex(of: client)!)
+        // An empty lane must go, because `first(in:)` and `isEmpty` rely on every lane having a client.
         if self.order[at].clients.isEmpty { self.order.remove(at: at) }
         return true
     }
 
     mutating func amend(for group: GroupID, _ change: (UnsafeMutableRawBufferPointer) -> Void) {
+        // A WAIT is no command of the state machine, so its bytes must not be changed as one.
         for (lane, clients) in self.order where lane.group == group && lane.kind != .wait {
             for client in clients { self.requests[client]?.command.withUnsafeMutableBytes { change($0) } }
         }

@@ -25,6 +25,7 @@ struct AwaitedTime {
     /// - Returns: whether to ask for a time entry.
     mutating func triedInVain(at applied: LogIndex, logEnd: LogIndex) -> Bool {
         defer { self.triedAt = applied }
+        // The read asks at most twice. The end of the log is noted only once, or steady writes would keep moving it.
         guard self.logEnd == nil else { return false }
         if self.triedAt != nil { self.logEnd = logEnd }
         return true

@@ -21,7 +21,9 @@ package final class ClientDesk: CorePart {
     package private(set) var rollbacks: [GroupID: Int] = [:]
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, service: ServiceWatch) {
-        (self.book, self.proof, self.service) = (book, proof, service)
+        self.book = book
+        self.proof = proof
+        self.service = service
         self.holds = WriteHolds(table)
         self.admission = AdmissionQueue(maxBytes: table.configuration.maxQueuedBytes)
         super.init(table)
@@ -83,6 +85,8 @@ package final class ClientDesk: CorePart {
         _ bytes: UnsafeRawBufferPointer, to client: ClientID, of kind: RequestKind?, index: LogIndex,
         outcome: Reply.Outcome = .answered
     ) {
+        // Client 0 is the node itself, or a client that no longer waits. A client that has disconnected gets no reply
+        // either.
         guard client != 0, let hasHeld = self.clients.finish(kind, of: client, index: index) else { return }
         self.reply(bytes, to: client, outcome)
         if hasHeld { self.release(client) }
@@ -99,6 +103,8 @@ package final class ClientDesk: CorePart {
             let group = self.table.entrance(first.group)
             var reads: [[UInt8]] = []
             if !first.mayStart {
+                // A read that waits for earlier writes may travel with the next write instead. Anything else keeps
+                // waiting.
                 guard let group = group?.copy, first.kind == .read,
                     let count = self.readsToAttach(of: client, in: group)
                 else {
@@ -166,20 +172,23 @@ package final class ClientDesk: CorePart {
         self.measure(at: group)
         var given: [(ClientID, Bool, reads: Int)] = []
         // If no leader has been within reach for long, requests fail without waiting for their timeout.
-        let isLost = group.isOutOfReach || group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
+        let hasLongLackedLeader = group.unservedSince.map { self.now - $0 >= Self.patienceForLeader } ?? false
+        let isLost = group.isOutOfReach || hasLongLackedLeader
         let limit = self.configuration.requestTimeout
         group.origin.expire(
             now: self.now, limit: limit, isLeaderLost: isLost, isOutOfReach: group.isOutOfReach,
             voids: group.id != .system
         ) { given.append(($0, $1, $2)) }
         for (client, mayTakeEffect, reads) in given {
+            // The attached reads came before the write, and replies go out in the order of the requests.
             for _ in 0..<reads { self.deliver(.notRead, to: client, of: nil) }
             self.deliver(mayTakeEffect ? .unknown : .notWritten, to: client, of: .write)
         }
         self.expireTurns(of: group, isLeaderLost: isLost)
         func isOld(_ batch: ReadQueue.Batch) -> Bool {
             // A read that has its index only waits for the log to be applied that far, so it gets more time.
-            self.now - batch.created >= (batch.index != nil ? 4 * limit : isLost ? 0 : limit)
+            if batch.index != nil { return self.now - batch.created >= 4 * limit }
+            return isLost || self.now - batch.created >= limit
         }
         if group.isReadPaused, let batch = group.reads.batches.first, isOld(batch) {
             group.machine.abandonRead()
@@ -240,6 +249,8 @@ package final class ClientDesk: CorePart {
 
     /// How many of the client's held reads may be attached to the write behind them, or nil if none may now.
     private func readsToAttach(of id: ClientID, in group: Group) -> Int? {
+        // Earlier reads that are still unanswered would be overtaken. A copy that is leaving hands its requests to a
+        // guest, which cannot answer attached reads.
         guard let client = self.clients[id], client.group == group.id, client.reads == 0, !client.isWaiting,
             !group.isLeaving
         else { return nil }
@@ -279,6 +290,7 @@ extension ClientDesk {
     private func hasTurn(_ bytes: Int, in group: Entrance) -> Bool {
         guard bytes >= OriginStream.maxBlockBytes else { return true }
         let others = group.origin.largeBytes
+        // A write that is larger than the limit goes alone, or it would never have its turn.
         return others == 0 || others + bytes <= Self.maxLargeBytes
     }
 
@@ -362,6 +374,8 @@ extension ClientDesk {
 
     private func finishWaits() {
         for at in self.waits.all.indices.reversed() {
+            // After a rollback, the index may name another entry, whose copies prove nothing about this client's
+            // writes.
             let mayBeLost = self.clients[self.waits.all[at].client]?.written.mayBeLost ?? false
             guard let wait = self.waits.removeIfFinished(at, now: self.now, mayBeLost: mayBeLost) else { continue }
             self.deliver(mayBeLost ? .unknown : .copies(wait.best), to: wait.client, of: .wait)

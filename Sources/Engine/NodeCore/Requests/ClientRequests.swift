@@ -27,6 +27,7 @@ struct ClientRequests {
     /// Returns false if it has to wait for the client's earlier requests.
     mutating func startIfFree(_ kind: RequestKind, from client: ClientID, in group: GroupID) -> Bool {
         let slot = self.findOrAdd(client)
+        // A request must not overtake the client's held ones, even if its own kind could start.
         guard slot.held.isEmpty, slot.admits(kind, in: group) else { return false }
         slot.start(kind, in: group)
         return true
@@ -66,6 +67,7 @@ struct ClientRequests {
 
     mutating func remove(_ client: ClientID) -> Client? {
         guard let slot = self.clients.removeValue(forKey: client) else { return nil }
+        // The cache of the last lookup could still name this client, and would bring it back.
         self.latest = nil
         self.held.count -= slot.held.count
         self.held.bytes -= slot.held.byteCount
@@ -106,6 +108,7 @@ final class Client {
     var held = HeldRequests()
 
     fileprivate func start(_ kind: RequestKind, in group: GroupID) {
+        // A later WAIT in the former group is still about the writes there, so they are put aside and not forgotten.
         if self.group != group {
             if self.written.lastIndex > 0 { self.writtenElsewhere[self.group] = self.written }
             self.written = self.writtenElsewhere.removeValue(forKey: group) ?? AwaitedWrites()
@@ -135,7 +138,10 @@ final class Client {
 
     /// Whether a request of this kind may start beside those under way.
     func admits(_ kind: RequestKind, in group: GroupID) -> Bool {
+        // Different groups answer independently, so replies from two of them could come out of order.
         guard group == self.group || (self.writes == 0 && self.reads == 0 && !self.isWaiting) else { return false }
+        // A read must see the client's earlier writes, and must not see its later ones. So the two kinds are never
+        // under way together.
         return switch kind {
         case .read: !self.isWaiting && self.writes == 0
         case .write: !self.isWaiting && self.reads == 0
@@ -194,6 +200,8 @@ struct HeldRequests {
         if request.kind == .write { self.writes -= 1 }
         let command = Array(self.bytes[self.start..<self.start + request.count])
         self.start += request.count
+        // A large buffer is not kept for an idle client. A busy one's is compacted only when half of it is used up,
+        // which keeps the cost per byte constant.
         if self.requests.isEmpty {
             self.bytes.removeAll(keepingCapacity: self.bytes.capacity <= 1 << 16)
             self.start = 0

@@ -32,6 +32,7 @@ package enum CommandList {
                 var rest = ByteCursor(block.commands)
                 for at in 0..<UInt64(block.count) {
                     guard let command = CommandsPayload.nextCommand(&rest) else { break }
+                    // A command without an address is void: its origin gave it up, and it has no content to list.
                     guard command.baseAddress != nil else { continue }
                     commands.append(
                         Command(

@@ -10,6 +10,7 @@ class Entrance {
     final var machine: any StateMachine {
         didSet {
             self.stateVersion += 1
+            // A paused read belonged to the old state, and begins again on the new one.
             self.isReadPaused = false
             self.paged = self.machine as? any PagedState
             self.evicting = self.machine as? any EvictingState
@@ -31,6 +32,7 @@ class Entrance {
     final private(set) var stateVersion: UInt64 = 0
     /// Whether the group has work to do in the next turn.
     final var isDue = true {
+        // A group enters the agenda only when the flag rises, so it is listed once.
         didSet { if self.isDue, !oldValue, let group = self.copy { group.agenda?.add(group) } }
     }
 
@@ -81,6 +83,7 @@ class Entrance {
 
     /// Takes over all requests that are under way at `other`.
     final func takeRequests(of other: Entrance) {
+        // A paused read cannot continue on another state, so it is asked anew.
         if other.isReadPaused { other.machine.abandonRead() }
         other.isReadPaused = false
         swap(&self.origin, &other.origin)
@@ -93,6 +96,7 @@ class Entrance {
 
     /// Sends the unanswered commands and reads again.
     final func askAgain(ofNewLeader isNew: Bool, now: Instant) {
+        // The request for the session may have been lost too, and is made again from the state `closed`.
         if self.origin.state == .opening { self.origin.state = .closed }
         self.origin.resend(toNewLeader: isNew, now: now)
         self.reads.failAll()

@@ -13,6 +13,7 @@ extension NodeCore {
         mayWait: Bool = false
     ) throws(Refusal) -> Admission {
         guard let group = self.table.entrance(id) else { throw .unknownGroup }
+        // A client has at most one request in the queue. A second one could overtake it.
         guard self.desk.admission.isEmpty || !self.desk.admission.contains(client) else { throw .busy }
         let lane = AdmissionQueue.Lane(group: id, kind: kind)
         do throws(Refusal) {
@@ -88,13 +89,16 @@ extension NodeCore {
     }
 
     private func check(_ kind: RequestKind, _ command: UnsafeRawBufferPointer, in group: Entrance) throws(Refusal) {
+        // A state that is in doubt or has halted will not answer soon, so the client is told at once.
         if let copy = group.copy, copy.divergence?.isStuck == true || copy.halt != nil { throw .diverged }
         switch kind {
         case .write:
             guard command.count <= self.configuration.maxCommandBytes else { throw .tooLarge }
+            // Commands that free room are still taken, or a full disk could never be emptied.
             guard !self.disks.lacksDisks(group) || group.machine.freesDisk(command) else { throw .disksFull }
             guard !self.state.logLimit.refusesWrites(group) else { throw .logFull }
             guard !self.disks.lacksCopies(group) else { throw .tooFewCopies }
+            // Held requests count too, or a long pipeline could fill the node's memory.
             guard
                 group.origin.outstandingCommands + self.desk.clients.held.count
                     < self.configuration.maxOutstandingCommands,

@@ -17,7 +17,7 @@ extension NodeCore {
         switch group.origin.state {
         case .closed:
             // A session is opened only when needed, so that a space without clients on this node gets none.
-            let isAlwaysUsed = group.id <= .default && group.copy.map { $0.placement == nil } ?? false
+            let isAlwaysUsed = group.id <= .default && group.copy != nil && group.copy?.placement == nil
             guard isAlwaysUsed || group.origin.hasUnsent else { return }
             group.origin.state = .opening
             group.origin.openAsked = self.now
@@ -31,10 +31,12 @@ extension NodeCore {
                 self.effects.messages.append((served.leader, .forward(Forward(group: group.id, block: block))))
             }
         case .opening:
+            // The request may have been lost, so it is made again.
             if self.now - group.origin.openAsked > self.roster.patienceForAnswer { group.origin.state = .closed }
         case .open:
             group.origin.takeUnsent { block in
                 if served.leader == me, let group = group.copy {
+                    // A block that finds the queue full stays in the stream, and is passed on later.
                     guard group.queuedBytes < self.configuration.maxOutstandingBytes else { return false }
                     group.queue.append(block)
                     group.queuedBytes += block.commands.count
@@ -51,9 +53,10 @@ extension NodeCore {
     /// While this leader's last entry is neither durable here nor committed, blocks gather for the next. On a busy
     /// node, a few large entries cost far less than many small ones. An idle node waits for nothing.
     func proposeQueued(_ group: Group) {
-        guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals,
-            !self.table.awaitsClocks(of: group), !self.peerWatch.clocks.awaitsCorrection(of: group)
-        else { return }
+        // A handover, or a change of strategy, waits for the log to stand still.
+        guard group.isLeader, !group.replica.isTransferring, !group.replica.holdsProposals else { return }
+        // The state's time is about to jump, so a key or lock that got its time now would expire early.
+        guard !self.table.awaitsClocks(of: group), !self.peerWatch.clocks.awaitsCorrection(of: group) else { return }
         for (node, run) in group.sessionsAsked {
             _ = group.replica.propose(
                 .session, payload: SessionPayload.encode(node, run), wall: self.table.timeOfNextEntry(in: group),
@@ -61,6 +64,7 @@ extension NodeCore {
                 into: &group.effects)
         }
         group.sessionsAsked.empty()
+        // One time entry is under way at a time, however many reads ask for one.
         if group.wantsTime, group.lastTimeIndex <= group.replica.commitIndex {
             group.wantsTime = false
             let payload = self.peerWatch.clocks.changeDue(in: group)?.payload ?? []
@@ -72,6 +76,8 @@ extension NodeCore {
             }
         }
         group.awaitsRoom = false
+        // An in-sync set below `min-copies` would commit writes on too few disks. A hold keeps writes out while a
+        // backup pins one moment.
         guard !self.disks.hasSmallSet(group), !self.desk.holds.bars(group) else { return }
         if group.evicts, group.queue.isEmpty { _ = self.memory.makeRoom(in: group) }
         guard !group.brake.holds(now: self.now) else { return }
@@ -94,6 +100,7 @@ extension NodeCore {
                     self.effects.marks.reach(.batchCutForLog)
                     break
                 }
+                // Further blocks join the entry only while a cache has memory for them.
                 guard count == 0 || memory + block.expectedMemory <= room.bytes else { break }
                 memory += block.expectedMemory
                 size += bytes

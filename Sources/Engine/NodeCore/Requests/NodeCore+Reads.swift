@@ -20,8 +20,11 @@ extension NodeCore {
 
     /// Answers the reads whose index the state has reached, in the order asked.
     func serveReads(_ group: Group) {
+        // A state that is in doubt, or in the middle of an entry, must not be shown to a client.
         guard group.hasState, !group.isMidEntry else { return }
         self.call.budget = self.configuration.maxTurnWork
+        // The index comes from the leader. Under `primary-backup` this replica may have applied other entries up to it,
+        // which the leader lacks, so its log must also be known to be the leader's.
         while let batch = group.reads.batches.first, let index = batch.index, index <= group.appliedIndex,
             group.replica.isOfLeader(through: index)
         {
@@ -41,6 +44,8 @@ extension NodeCore {
         }
         defer { if isAnnounced { machine.announcedEnd() } }
         while batch.next < batch.items.count {
+            // A dismissed guest asks again in its next visit. A paused read is finished first, since the state machine
+            // is in the middle of it.
             if batch.guest?.visitor.isDismissed ?? false, !group.isReadPaused {
                 group.reads.answered(batch.items.count - batch.next)
                 break
@@ -50,6 +55,7 @@ extension NodeCore {
                 return false
             }
             let item = batch.items[batch.next]
+            // A read that needs a later time is tried again only when an entry has been applied, or none can be.
             guard
                 batch.awaitedTime.isWorthTrying(at: group.appliedIndex) || group.isReadPaused
                     || self.commitsNothing(group)

@@ -157,6 +157,8 @@ struct OriginStream {
     mutating func takeUnsent(_ body: (OriginBlock) -> Bool) {
         while self.unsent < self.blocks.count {
             let block = self.blocks[self.unsent]
+            // One block with large replies may always go, or a single reply above the limit would stop the stream for
+            // ever.
             guard
                 block.replyBytes == 0 || self.sentReplyBytes == 0
                     || self.sentReplyBytes + block.replyBytes <= Self.maxReplyBytes
@@ -193,6 +195,8 @@ struct OriginStream {
     /// Takes the leader's answer to the question with the sequence `asked`: it has the stream up to `through`. The rest
     /// is sent again.
     mutating func answered(asked: UInt64, through: UInt64) {
+        // If the leader has all that was sent before the question, nothing is lost. Blocks that were sent after it may
+        // still be on their way.
         guard through < asked - 1, through < UInt64.max,
             let first = self.blocks.firstIndex(where: { $0.firstSequence + UInt64($0.count) > through + 1 }),
             first < self.unsent
@@ -240,6 +244,8 @@ struct OriginStream {
             let block = self.blocks[position]
             let isOld = isOutOfReach || isLeaderLost && !block.isSent || now - block.created >= limit + block.allowance
             if !block.isSent {
+                // Later blocks are younger, and replies must keep their order, so the search ends at the first that may
+                // wait.
                 guard isOld else { return }
                 let start = Int(block.firstSequence - self.firstUnapplied)
                 for at in start..<start + Int(block.count) where self.waiting[at] != 0 {

@@ -19,6 +19,7 @@ package struct ByteCursor {
     package mutating func u64() -> UInt64? { self.load(UInt64.self) }
 
     package mutating func bytes(_ count: Int) -> UnsafeRawBufferPointer? {
+        // The count may come from outside, so it is compared without an addition that could overflow.
         guard count >= 0, count <= self.base.count - self.offset else { return nil }
         defer { self.offset += count }
         return UnsafeRawBufferPointer(rebasing: self.base[self.offset..<self.offset + count])
@@ -48,6 +49,7 @@ enum CommandsPayload {
         out.appendFields {
             $0.put(UInt32(0))
             $0.put(UInt64(limit))
+            // An older program would take the version for the beginning of a block.
             guard version >= Feature.entryVersions.version else { return }
             $0.put(UInt32(0))
             $0.put(version)
@@ -56,6 +58,7 @@ enum CommandsPayload {
 
     /// Reads the limit and the version that precede the first block. Older entries lack them, and get defaults.
     static func head(_ cursor: inout ByteCursor) -> (limit: Int, version: UInt16) {
+        // The fields are read ahead on a copy, so that the cursor stays at the first block if they are absent.
         var ahead = cursor
         guard ahead.u32() == 0, let limit = ahead.u64() else { return (.max, CatalogMachine.firstVersion) }
         cursor = ahead
@@ -68,6 +71,7 @@ enum CommandsPayload {
 
     /// The version of the last `.commands` entry after `index`, if there is one.
     static func lastVersion(in log: Log, after index: LogIndex) -> UInt16? {
+        // A hole has no payload to read.
         for at in stride(from: log.lastIndex, to: max(index, log.baseIndex), by: -1) where log.hole(at: at) == nil {
             let entry = log.entry(at: at)
             guard entry.kind == .commands else { continue }

@@ -61,6 +61,8 @@ struct ReadQueue {
     private(set) var byteCount = 0
 
     mutating func append(_ command: UnsafeRawBufferPointer, for client: ClientID, now: Instant) {
+        // A read must not join a batch that has already asked for its index. That index could be older than a write
+        // that was acknowledged before the read came.
         if self.batches.last?.isGathering != true { self.beginBatch(now: now) }
         self.add(command, for: client)
     }
@@ -75,6 +77,7 @@ struct ReadQueue {
     /// Moves the reads of this node's own clients from `other` into this queue, to be asked anew. Guests' reads in
     /// `other` are dropped.
     mutating func takeOwn(of other: inout ReadQueue) {
+        // A guest asks again by itself, in its next visit.
         for batch in other.batches where batch.guest == nil {
             for (item, command) in zip(batch.items[batch.next...], batch.unanswered) {
                 command.withUnsafeBytes { self.append($0, for: item.client, now: batch.created) }
@@ -127,6 +130,7 @@ struct ReadQueue {
         }
     }
 
+    /// A batch that has its index keeps it, since a confirmed index stays valid under any later leader.
     mutating func failAll() {
         for batch in self.batches where batch.index == nil { batch.ticket = 0 }
     }
@@ -144,6 +148,7 @@ struct ReadQueue {
     mutating func removeFirst() {
         let batch = self.batches.removeFirst()
         self.byteCount -= batch.bytes.count - Batch.lengthBytes * batch.items.count
+        // Only a few small batches are kept for reuse, so that one burst does not hold its memory for ever.
         if self.spare.count < 4, batch.bytes.capacity <= 1 << 20 {
             batch.removeAll()
             self.spare.append(batch)

@@ -29,6 +29,8 @@ struct ReceivedStreams {
         let at: Int
         if let known = self.streams.firstIndex(where: { $0.origin == block.origin }) {
             at = known
+            // A new run, like an origin that is not known yet, may begin anywhere, because an earlier leader may have
+            // had the rest.
             if self.streams[at].run != block.run {
                 self.streams[at] = (block.origin, block.run, block.firstSequence &- 1)
             }
@@ -37,6 +39,7 @@ struct ReceivedStreams {
             self.streams.append((block.origin, block.run, block.firstSequence &- 1))
         }
         let before = max(self.streams[at].through, max(block.lowestUnanswered, 1) - 1)
+        // The sequences come from a peer, so the arithmetic wraps instead of trapping.
         guard hasRoom, block.firstSequence &- 1 <= before else { return false }
         self.streams[at].through = max(before, block.firstSequence &- 1 &+ UInt64(block.count))
         return true

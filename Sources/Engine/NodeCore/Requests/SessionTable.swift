@@ -44,6 +44,7 @@ package struct Session: Sendable {
         if self.lengths.isEmpty {
             self.bytes.removeAll(keepingCapacity: self.bytes.capacity <= 1 << 16)
             self.start = 0
+            // The buffer is compacted only when half of it is used up, which keeps the cost per byte constant.
         } else if self.start > 1 << 16, self.start * 2 > self.bytes.count {
             self.bytes.removeSubrange(..<self.start)
             self.start = 0
@@ -76,6 +77,7 @@ package struct Session: Sendable {
     }
 
     init?(_ reader: inout ByteCursor) {
+        // The number of replies must fit the sequences, or a retry would be given another command's reply.
         guard let node = reader.u32(), let run = reader.u64(), let last = reader.u64(), let first = reader.u64(),
             let count = reader.u32(), last &+ 1 &- first == UInt64(count)
         else { return nil }
@@ -106,6 +108,8 @@ package struct SessionTable: Sendable {
         }
         if self.sessions[at].node != node {
             self.sessions.insert(Session(node: node, run: run), at: at)
+            // Only a later run replaces the session. Opening the same run again must keep it, or its commands could be
+            // applied twice.
         } else if self.sessions[at].run < run {
             self.sessions[at] = Session(node: node, run: run)
         }
@@ -213,6 +217,7 @@ package struct SessionTable: Sendable {
         guard let count = reader.u32() else { return nil }
         for _ in 0..<count {
             guard let session = Session(&reader) else { return nil }
+            // `open` relies on the order, and a node must not have two sessions.
             if let previous = self.sessions.last, previous.node >= session.node { return nil }
             self.sessions.append(session)
         }

@@ -26,6 +26,7 @@ struct AwaitedWrites {
 
     /// The first write after a WAIT ends the doubt about earlier ones.
     mutating func add(at index: LogIndex) {
+        // The doubt stays until a WAIT has reported it, or a later write would hide that an earlier one may be lost.
         if self.isReported { self = AwaitedWrites() }
         self.lastIndex = index
     }
@@ -46,6 +47,7 @@ struct Waits {
     mutating func removeAll(in group: GroupID) { self.all.removeAll { $0.group == group } }
 
     /// This node leads, and has counted the copies itself.
+    // The count includes the first copy, which WAIT leaves out.
     mutating func count(_ at: Int, copies: Int) { self.all[at].best = max(0, copies - 1) }
 
     /// - Returns: the ticket for a question to the leader.
@@ -61,12 +63,14 @@ struct Waits {
     /// - Returns: whether a client waits for this answer.
     mutating func answer(_ ticket: UInt64, copies: Int) -> Bool {
         guard let at = self.all.firstIndex(where: { $0.ticket == ticket }) else { return false }
+        // Answers can arrive out of order, so a lower count does not replace a higher one.
         self.all[at].best = max(self.all[at].best, copies - 1)
         return true
     }
 
     mutating func removeIfFinished(_ at: Int, now: Instant, mayBeLost: Bool) -> Wait? {
         let wait = self.all[at]
+        // Writes that may be lost can never be confirmed, so their wait ends at once.
         return mayBeLost || wait.best >= wait.replicas || now >= wait.deadline ? self.all.remove(at: at) : nil
     }
 }

@@ -53,6 +53,7 @@ package final class WriteHolds: CorePart {
         var hold = Hold(token: request.token, until: self.now + request.length, groups: Set(ids))
         var pins: [Pin] = []
         for id in ids {
+            // A leader that has not committed in its term does not know the end of the acknowledged writes.
             guard let group = self.table.groups[id], group.isLeader, group.replica.hasCommittedInTerm else { continue }
             if let label = request.label, let state = group.machine as? any SnapshottingState {
                 guard self.snapshot(state, of: group, as: label) else { continue }
@@ -70,8 +71,11 @@ package final class WriteHolds: CorePart {
     package func release(_ token: UInt64) -> [StreamID] {
         let led = self.holds.first { $0.token == token }?.led ?? []
         self.end { $0.token == token }
-        return led.filter { id, term in self.table.groups[id].map { $0.isLeader && $0.replica.term == term } ?? false }
-            .map { StreamID($0.group) }
+        // Another leader may have taken writes in between, so only a group that is still in the same term was held.
+        return led.filter { id, term in
+            guard let group = self.table.groups[id] else { return false }
+            return group.isLeader && group.replica.term == term
+        }.map { StreamID($0.group) }
     }
 
     func endOverdue() { self.end { $0.until <= self.now } }
@@ -82,6 +86,7 @@ package final class WriteHolds: CorePart {
         }
         let index = pin.position.index
         if let mark = group.checkpoint.durable, mark.index >= index {
+            // A later snapshot has writes from after the hold, and one of another term is of another entry.
             return mark.index == index && mark.term == pin.position.term ? .ready : .lost
         }
         let isTaken =
@@ -93,6 +98,7 @@ package final class WriteHolds: CorePart {
     private func end(where isMeant: (Hold) -> Bool) {
         guard self.holds.contains(where: isMeant) else { return }
         self.holds.removeAll(where: isMeant)
+        // The held writes wait in the queue, and nothing else would give their groups a turn.
         for group in self.table.groups where !group.queue.isEmpty { group.isDue = true }
         self.effects.wantsTurn = true
     }
@@ -107,6 +113,8 @@ package final class WriteHolds: CorePart {
 
     private func checkpoint(_ group: Group) -> LogPosition? {
         let decider = group.replica.strategy.isAppointed ? self.system : group
+        // Nothing was written since the last snapshot, so it serves as the pin. A leader that is cut off cannot know
+        // that.
         if let mark = group.checkpoint.durable, mark.index == group.replica.lastIndex, self.table.canDecide(decider) {
             return LogPosition(term: mark.term, index: mark.index)
         }

@@ -60,6 +60,7 @@ package struct DiskHealth: Sendable, Equatable {
     /// stands until the journal says otherwise.
     mutating func judge(syncAge: Nanoseconds, sickAfter: Nanoseconds) {
         if syncAge >= sickAfter {
+            // A fault that the journal has reported is more exact, and must not be replaced by one that ends by itself.
             if self.isWell { self.fault = .stuck }
         } else if self.fault == .stuck {
             self.recovered()

@@ -30,7 +30,8 @@ package final class DiskWatch: CorePart {
     private var hadFreeSpaceAt: Instant
 
     init(_ table: GroupTable, journal: JournalBatcher, book: IncidentBook) {
-        (self.journal, self.book) = (journal, book)
+        self.journal = journal
+        self.book = book
         self.hadFreeSpaceAt = table.now
         super.init(table)
     }
@@ -75,7 +76,10 @@ package final class DiskWatch: CorePart {
                 ? .max : self.roster.peers[$0].syncTime.value(now: self.now)
         }
         times.append(self.ownSyncTime.value(now: self.now))
+        // The median of the nodes' times is what the quickest majority needs. Absent nodes sort last, and are passed
+        // over.
         self.roster.syncTime = times.sorted()[...(times.count / 2)].last { $0 != .max } ?? 0
+        // A probe compares this disk with the others by a commit, so it needs peers, a leader and an open session.
         guard self.slowDisk.wantsProbe(now: self.now), !self.roster.peers.isEmpty, self.disk.isWell,
             !self.turn.isStopping,
             self.system.servedBy != nil,
@@ -162,7 +166,11 @@ package final class DiskWatch: CorePart {
 
     func tellDiskLevel(to peer: Peer) {
         guard var level = self.toldDiskLevel, peer.version >= Feature.diskLevels.version else { return }
-        if peer.version < Feature.slowDisks.version { (level.isSlow, level.hasFailed) = (false, false) }
+        // An older program does not know these two flags.
+        if peer.version < Feature.slowDisks.version {
+            level.isSlow = false
+            level.hasFailed = false
+        }
         self.roster.send(.disk(level), of: .system, to: peer.member.node)
     }
 
@@ -213,7 +221,7 @@ package final class DiskWatch: CorePart {
         guard short > 0 else { return false }
         let needed =
             self.table.copies(of: entrance.id)?.needed ?? self.table.space(of: entrance.id)?.needed(of: voters.count)
-        return present.count - short < needed ?? 1
+        return present.count - short < (needed ?? 1)
     }
 
     // MARK: The account
@@ -250,6 +258,8 @@ package final class DiskWatch: CorePart {
     }
 
     func receiveWritesRefused(_ id: GroupID, term: Term, _ obstacle: WriteObstacle, from member: MemberID) {
+        // Only the present leader's refusal counts. A late one from a former leader would refuse writes that the new
+        // one takes.
         guard let group = self.table.entrance(id), let served = group.servedBy, served.leader == member.node,
             served.term == term
         else { return }

@@ -38,6 +38,7 @@ struct MemoryBudget {
             }
         }
         self.peak = max(self.peak, self.states)
+        // Without a limit, the level stays unlimited, and the peers need not be told.
         guard limit < MemoryLevel.unlimited else { return }
         self.level = MemoryLevel(
             ceiling: MemoryLevel.ceiling(evictable: evictable, other: self.pinned + self.changed.bytes, limit: limit),
@@ -68,6 +69,7 @@ struct MemoryBudget {
         let limit = group.replica.configuration.maxLogBytes
         let own = group.replica.logBytes
         let others = self.logs - group.countedLog
+        // A log that is alone has the whole limit. This also keeps the divisions below from dividing by zero.
         guard group.id != .system, others > 0 else { return limit }
         let allowance = 1.25 - 0.25 * Double(own) / Double(max(own, self.longestLog))
         let share = Int(Double(limit) * allowance * Double(own) / Double(own + others))

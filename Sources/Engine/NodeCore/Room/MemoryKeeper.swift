@@ -25,6 +25,7 @@ package final class MemoryKeeper: CorePart {
 
     func checkMemory(for command: UnsafeRawBufferPointer, in entrance: Entrance) throws(Refusal) {
         let growth = try entrance.machine.growth(by: command)
+        // A command that adds nothing is taken even when memory is full, or clients could never delete their way out.
         guard growth > 0 else {
             // In a cluster's first moments, a setting waits for the version that knows it.
             if self.budget.awaitsVersion, entrance.evicting?.changesSettings(command) ?? false,
@@ -39,8 +40,10 @@ package final class MemoryKeeper: CorePart {
         let use = entrance.memoryUse
         // A value that fits only without its overhead would evict all other keys, and then itself.
         let needed = use.policy == .noEviction ? growth : growth + growth / 4
-        if let quota = use.quota, entrance.paged?.occupiedBytes(after: command) ?? use.pinned + needed > quota {
-            throw .outOfMemory
+        if let quota = use.quota {
+            // A database's quota counts its pages. A cache's counts only what it cannot evict.
+            let afterwards = entrance.paged?.occupiedBytes(after: command) ?? (use.pinned + needed)
+            if afterwards > quota { throw .outOfMemory }
         }
         guard growth <= self.share(of: entrance, pinned: use.pinned) - use.pinned else { throw .outOfMemory }
         // The refusal is `busy`, so the write may wait: there is room once caches have evicted, or databases have
@@ -81,7 +84,9 @@ package final class MemoryKeeper: CorePart {
 
     private func isConnectedCopy(_ peer: Int, of entrance: Entrance) -> Bool {
         let placement = entrance.copy?.placement ?? self.table.guests[entrance.id]?.placement
-        return self.roster.peers[peer].isConnected && placement?.admits(self.roster.peers[peer].member.node) ?? true
+        guard self.roster.peers[peer].isConnected else { return false }
+        // A space without a placement is on every node.
+        return placement?.admits(self.roster.peers[peer].member.node) ?? true
     }
 
     package var peakMemory: Int { self.budget.peak }
@@ -124,14 +129,18 @@ package final class MemoryKeeper: CorePart {
             group.evicts = use.policy != .noEviction
             if group.id != .system { group.countedLog = group.replica.logBytes }
             if group.evicts { self.sendHints(of: group) }
-            if !hasCompacted, group.evicting?.compact() ?? false { (hasCompacted, group.isDue) = (true, true) }
+            if !hasCompacted, group.evicting?.compact() ?? false {
+                hasCompacted = true
+                group.isDue = true
+            }
             if self.budget.wantsCheckpoint(of: group), group.paged?.grownBytes ?? 0 > 0,
                 group.checkpoint.running == nil, group.checkpoint.pending.isEmpty
             {
                 self.table.requestCheckpoint(of: group, atMostEvery: .milliseconds(200))
             }
         }
-        let (wasFull, told) = (self.budget.isFull, self.budget.toldLevel)
+        let wasFull = self.budget.isFull
+        let told = self.budget.toldLevel
         self.budget.count(self.table.groups, limit: self.memoryLimit, hasPlacedSpaces: self.table.hasPlacedSpaces)
         if self.budget.isFull != wasFull {
             for peer in self.roster.peers { self.roster.send(.isFull(!wasFull), of: .system, to: peer.member.node) }
@@ -146,7 +155,8 @@ package final class MemoryKeeper: CorePart {
     // MARK: Peers
 
     func resetMemory(ofPeer at: Int) {
-        (self.roster.peers[at].isFull, self.roster.peers[at].memory) = (false, MemoryLevel())
+        self.roster.peers[at].isFull = false
+        self.roster.peers[at].memory = MemoryLevel()
         if self.budget.isFull { self.roster.send(.isFull(true), of: .system, to: self.roster.peers[at].member.node) }
         if self.budget.toldLevel != MemoryLevel() { self.tellMemoryLevel(to: at) }
     }
@@ -212,33 +222,50 @@ extension MemoryKeeper {
         group.pendingMemory.applied(through: group.appliedIndex, in: group.replica.term)
         let use = state.memoryUse
         let counted = state.countedBytes(inEntryOf: self.table.entryVersion)
-        // A stream counts for more than it takes, because it is compressed. That must not use up `max-memory`.
+        // A stream counts for more than it takes, because it is compressed. That must not use up `max-memory`. The
+        // `min` keeps the sum from overflowing.
         let surplus = max(0, counted - use.used)
         let unchecked = WriteRoom(stateLimit: min(self.configuration.maxMemory, .max - surplus) + surplus)
+        // If neither the space nor the node has a limit, there is nothing to make room for.
         let isLimited = use.quota != nil || use.policy != .noEviction
         guard isLimited || self.memoryLimit < MemoryLevel.unlimited else { return unchecked }
-        // A new leader does not know the size until it has applied what its predecessor left.
+        // A new leader does not know the size until it has applied what its predecessor left. A space with a quota or a
+        // policy waits for that, or its writes could pass the limit.
         guard group.hasState, group.appliedPosition.term == group.replica.term else {
             return isLimited ? nil : unchecked
         }
+
+        // Writes are refused at `limit`. Eviction aims at `target`, which is lower if a voter is short of memory.
         let limit = min(use.quota ?? .max, self.share(of: group, pinned: use.pinned))
         let target = use.policy == .noEviction ? limit : min(limit, use.pinned + self.ceiling(of: group))
         let hasVictims = use.pinned < use.used
         var next = group.queue.first?.expectedMemory ?? 0
-        // A large DEL or PUBLISH must not empty the cache. It still waits while that is over its limit, as scripts do.
-        if hasVictims, next > target / 32 { next = max(1, group.queue[0].expectedGrowth(of: group.machine)) }
-        if hasVictims { self.proposeEviction(in: group, state, used: use.used, target: target, next: next) }
+        if hasVictims {
+            // A large DEL or PUBLISH must not empty the cache. It still waits while that is over its limit, as scripts
+            // do.
+            if next > target / 32 { next = max(1, group.queue[0].expectedGrowth(of: group.machine)) }
+            self.proposeEviction(in: group, state, used: use.used, target: target, next: next)
+        }
 
-        let (writes, credit) = (group.pendingMemory.writes, group.pendingMemory.eviction?.credit ?? 0)
-        let room = max(0, target - use.used) + credit - writes + self.configuration.maxOvershoot
-        // If waiting would change nothing, the entry's limit refuses the commands that do not fit, alike on all replicas.
-        guard next <= room || !hasVictims && writes == 0 else { return nil }
+        // Entries that are proposed and not applied change the size too: writes take room, and an eviction gives some.
+        let pendingWrites = group.pendingMemory.writes
+        let credit = group.pendingMemory.eviction?.credit ?? 0
+        let room = max(0, target - use.used) + credit - pendingWrites + self.configuration.maxOvershoot
+        // If waiting would change nothing, the entry's limit refuses the commands that do not fit, alike on all
+        // replicas.
+        let mayGetRoom = hasVictims || pendingWrites != 0
+        if next > room, mayGetRoom { return nil }
+
+        // The entry carries the limit, so that no replica goes by its own count of memory.
         let stateLimit = max(0, counted + limit - use.pinned)
-        if !hasVictims || use.pinned >= limit { return WriteRoom(bytes: room, stateLimit: stateLimit) }
+        let cannotEvictEnough = !hasVictims || use.pinned >= limit
+        if cannotEvictEnough { return WriteRoom(bytes: room, stateLimit: stateLimit) }
+        // Entries of earlier versions keep the limit that they always had, which is the node's.
         guard self.table.entryVersion >= Feature.undoneTransactions.version else {
             return WriteRoom(bytes: room, stateLimit: unchecked.stateLimit)
         }
-        // Nothing is evicted during a command, so it may add as much as the eviction of all victims would make room for.
+        // Nothing is evicted during a command, so it may add as much as the eviction of all victims would make room
+        // for.
         let evictingLimit = stateLimit + credit + self.configuration.maxOvershoot
         return WriteRoom(bytes: room, stateLimit: min(evictingLimit, unchecked.stateLimit))
     }
@@ -261,6 +288,8 @@ extension MemoryKeeper {
         // Writes may only replace values, so little is evicted on their account in advance.
         let incoming = max(next, min(group.pendingMemory.writes + next + group.queuedBytes, target / 32))
         let excess = used + incoming - target
+        // While an eviction is not applied, the size does not show it, and a second one would free the same excess
+        // again.
         guard excess > 0, group.pendingMemory.eviction == nil, !group.isMidEntry else { return }
         // A little more, so that not every write needs a decision.
         let wanted = excess + min(target / 128, 128 << 10)

@@ -18,6 +18,8 @@ struct MemoryLevel: Equatable {
     static func ceiling(evictable: [Int], other: Int, limit: Int) -> Int {
         var budget = max(limit - limit / 10 - other, (limit - other) / 2, 0)
         var spaces = evictable.count
+        // A space that is smaller than an equal part keeps its size, and leaves the rest to the larger ones. The
+        // largest is never taken out, so that the ceiling stays finite.
         for size in evictable.sorted().dropLast() where size <= budget / spaces {
             budget -= size
             spaces -= 1

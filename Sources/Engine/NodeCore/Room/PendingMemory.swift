@@ -19,6 +19,7 @@ struct PendingMemory {
     }
 
     mutating func applied(through index: LogIndex, in term: Term) {
+        // Entries of an earlier term may never be applied, and would count against the room for ever.
         if term != self.term {
             self = PendingMemory()
             self.term = term
@@ -43,8 +44,10 @@ extension OriginBlock {
     /// The same, for only those commands that are known to add data. O(commands).
     func expectedGrowth(of machine: any StateMachine) -> Int {
         self.commands.withUnsafeBytes { bytes in
-            var (cursor, sum) = (ByteCursor(bytes), 0)
+            var cursor = ByteCursor(bytes)
+            var sum = 0
             while let command = CommandsPayload.nextCommand(&cursor) {
+                // A command whose growth cannot be told counts as growing.
                 if (try? machine.growth(by: command)) != 0 { sum += Self.memory(bytes: command.count, commands: 1) }
             }
             return sum

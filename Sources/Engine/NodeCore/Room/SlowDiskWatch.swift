@@ -44,7 +44,8 @@ package struct SlowDiskWatch {
     package mutating func applied(before sequence: UInt64, now: Instant) {
         guard let probe = self.probe, probe.sequence < sequence else { return }
         let time = now - probe.since
-        (self.probe, self.sync.probe) = (nil, time)
+        self.probe = nil
+        self.sync.probe = time
         // A probe causes a sync. Where all disks are slow, that must not cause the next probe.
         self.nextProbe = now + (self.isSlow ? .seconds(1) : min(Self.ratio * time, .seconds(30)))
     }
@@ -58,8 +59,15 @@ package struct SlowDiskWatch {
         }
         if now - self.lastLongSync > age + .seconds(1) { self.outrun = (0, 0) }
         self.lastLongSync = now
+        // Without a probe, there is nothing to compare the sync with: all disks may be slow.
         guard !self.isSlow, let probe else { return }
-        self.outrun = age >= Self.ratio * probe ? (self.outrun.count + 1, self.outrun.time + age) : (0, 0)
+        if age >= Self.ratio * probe {
+            self.outrun.count += 1
+            self.outrun.time += age
+        } else {
+            // The others were slow too, so the evidence so far is dropped.
+            self.outrun = (count: 0, time: 0)
+        }
         self.isSlow = self.outrun.count > 1 && self.outrun.time >= Self.evidence
     }
 }

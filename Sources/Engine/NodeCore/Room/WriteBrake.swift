@@ -32,6 +32,7 @@ package struct WriteBrake {
 
     /// - Parameter pressure: from 0 to 1.
     package mutating func press(_ pressure: Double, now: Instant) {
+        // The rate is measured only before the brake engages. Afterwards it would show the brake's own effect.
         if pressure > 0, !self.isEngaged {
             // Samples from just after a release show the slowed rate, which must not be halved again.
             let isRecent = self.pressedAt.map { now - $0 < Self.memory } ?? false
@@ -42,6 +43,7 @@ package struct WriteBrake {
     }
 
     private func recentRate(now: Instant) -> Double {
+        // A span shorter than one interval would give a wild rate, or divide by zero.
         guard let first = self.samples.first(where: { now - $0.at <= Self.memory }),
             now - first.at >= Self.sampleInterval
         else { return 0 }
@@ -57,6 +59,7 @@ package struct WriteBrake {
         self.written += bytes
         guard self.isEngaged else { return }
         let rate = self.freeRate * (1 - self.pressure / 2)
+        // The credit is limited, so that an idle time does not pay for a later burst.
         let earliest = Instant(nanoseconds: now.nanoseconds - min(now.nanoseconds, Self.credit))
         let paidUntil = max(self.paidUntil, earliest) + Nanoseconds(Double(bytes) * 1e9 / rate)
         self.paidUntil = min(paidUntil, now + Self.longestHold)

@@ -14,7 +14,9 @@ final class Agenda {
     func takeDue(_ body: (Group) -> Void) {
         let count = self.due.count
         guard count > 0 else { return }
+        // The order is fixed, so that the same inputs give the same effects.
         if count > 1 { self.due.sort { $0.id < $1.id } }
+        // A group without an agenda has been closed since it became due.
         for at in 0..<count where self.due[at].isDue && self.due[at].agenda != nil { body(self.due[at]) }
         if self.due.count == count { self.due.empty() } else { self.due.removeFirst(count) }
     }
@@ -27,6 +29,8 @@ final class Agenda {
             group.timedAt = self.timed.count
             self.timed.append((deadline, group))
         case (let at?, nil):
+            // The last element takes the place of the removed one. Its position is set first, in case it is the removed
+            // one itself.
             self.timed.swapAt(at, self.timed.count - 1)
             self.timed[at].group.timedAt = at
             self.timed.removeLast().group.timedAt = nil

@@ -11,8 +11,11 @@ package class CorePart {
     package final let table: GroupTable
 
     init(_ table: GroupTable) {
-        (self.configuration, self.effects) = (table.configuration, table.effects)
-        (self.turn, self.roster, self.table) = (table.turn, table.roster, table)
+        self.configuration = table.configuration
+        self.effects = table.effects
+        self.turn = table.turn
+        self.roster = table.roster
+        self.table = table
     }
 
     final var now: Instant { self.turn.now }

@@ -50,8 +50,11 @@ package final class GroupTable {
     private var seenVersion: UInt16 = 0
 
     init(_ roster: NodeRoster, recovered: [GroupID: RecoveredGroup]) {
-        (self.configuration, self.turn, self.effects) = (roster.configuration, roster.turn, roster.effects)
-        (self.roster, self.recovered) = (roster, recovered)
+        self.configuration = roster.configuration
+        self.turn = roster.turn
+        self.effects = roster.effects
+        self.roster = roster
+        self.recovered = recovered
     }
 
     var now: Instant { self.turn.now }
@@ -162,6 +165,8 @@ package final class GroupTable {
     var isCatalogCurrent: Bool {
         let system = self.system
         return (system.origin.state == .open || self.catalogQuestion == .answered) && system.hasState
+            // A catalog that is being rebuilt is behind what this run has already acted on, until it has reached
+            // `noticedIndex` again.
             && system.appliedIndex >= system.noticedIndex
     }
 
@@ -189,6 +194,7 @@ package final class GroupTable {
     }
 
     func emptyMachine(_ kind: SpaceKind?, _ id: GroupID) -> any StateMachine {
+        // A shard needs its slots. A group without a kind is the system group.
         if let slots = self.slots[id], let shard = self.configuration.makeShard?(slots) { return shard }
         return kind.map { self.configuration.makeMachine($0, id) }
             ?? CatalogMachine(
@@ -232,6 +238,7 @@ package final class GroupTable {
     /// Whether the register or the placement says that the member's copy is not to count.
     func isKeptOut(_ member: MemberID, of id: GroupID) -> Bool {
         let wishes: any Roster = self.groups[id]?.placement ?? self.guests[id]?.placement ?? self.roster.register
+        // A roster of version 0 has never changed, and keeps nobody out.
         return wishes.version > 0 && !wishes.wants(member.node)
     }
 
@@ -308,6 +315,7 @@ package final class GroupTable {
     /// Sends a peer the register and the system group's members. A node that was away may know none of the present
     /// nodes, and count majorities among voters that are gone.
     func tellNodes(to node: NodeID) {
+        // A register of version 0 is the one from the cluster's birth, which every node has.
         guard self.roster.register.version > 0 else { return }
         let system = self.wake(.system)!
         let message = PeerMessage.nodes(
@@ -339,6 +347,8 @@ package final class GroupTable {
         }
         if isNew || group.clock.at < self.now {
             var reached = self.wallReached(by: group.replica.membership)
+            // A placed space's own voters may be away. A clock that has never been set then takes the cluster's
+            // majority.
             if reached == 0, !group.clock.isSet { reached = self.wallReached(by: self.system.replica.membership) }
             group.clock.advance(
                 to: self.now, reached: reached == 0 ? nil : WallTime(nanoseconds: reached),

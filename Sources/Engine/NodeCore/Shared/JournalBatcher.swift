@@ -22,7 +22,10 @@ final class JournalBatcher {
     /// When the journal last completed a batch.
     private(set) var completedAt: Instant
 
-    init(bytes: Int, now: Instant) { (self.bytes, self.completedAt) = (bytes, now) }
+    init(bytes: Int, now: Instant) {
+        self.bytes = bytes
+        self.completedAt = now
+    }
 
     var isIdle: Bool { self.inFlight.isEmpty }
     var hasUnsealed: Bool { !self.messages.isEmpty || !self.marks.isEmpty }
@@ -65,6 +68,7 @@ final class JournalBatcher {
     }
 
     func takeCompleted(through ticket: UInt64) -> Batch? {
+        // Batches complete in their order, so a later one is never released before an earlier one.
         guard let first = self.inFlight.first?.ticket, first <= ticket else { return nil }
         return self.inFlight.removeFirst()
     }
@@ -75,6 +79,7 @@ final class JournalBatcher {
         var votes = Batch(ticket: ticket)
         for at in self.inFlight.indices where self.inFlight[at].ticket <= ticket {
             self.inFlight[at].messages.removeAll { to, message in
+                // An acknowledgement of entries must stay, because those entries are not durable.
                 guard case .replica(let vote) = message, case .voteReply = vote.body else { return false }
                 votes.messages.append((to, message))
                 return true

@@ -20,7 +20,9 @@ package final class NodeRoster {
     var syncTime: Nanoseconds = 0
 
     init(_ turn: Turn, effects: NodeEffects) {
-        (self.configuration, self.turn, self.effects) = (turn.configuration, turn, effects)
+        self.configuration = turn.configuration
+        self.turn = turn
+        self.effects = effects
         self.presence = Presence(now: turn.now)
         self.register = turn.configuration.register ?? NodeRegister(founders: turn.configuration.founders)
         self.peers = self.register.nodes.filter { $0.node != turn.configuration.me.node }.map {
@@ -70,6 +72,7 @@ package final class NodeRoster {
     }
 
     func send(_ body: GuestMessage.Body, of group: GroupID, to node: NodeID) {
+        // A message without a connection is dropped. Its sender asks again, or begins a new visit.
         if self.isWithinReach(node) { self.effects.messages.append((node, .guest(GuestMessage(group, body)))) }
     }
 
@@ -108,7 +111,9 @@ package final class NodeRoster {
     func isUnreachable(_ peer: Peer, for length: Nanoseconds) -> Bool { self.hasLasted(peer.unreachableSince, length) }
 
     func hasLasted(_ since: Instant?, _ length: Nanoseconds) -> Bool {
-        since.map { self.now - max($0, self.presence.awakeSince) >= length } ?? false
+        guard let since else { return false }
+        // Time in which this process was frozen does not count, because it could not have seen the condition end.
+        return self.now - max(since, self.presence.awakeSince) >= length
     }
 
     func reaches(_ member: MemberID) -> Bool {
@@ -121,7 +126,9 @@ package final class NodeRoster {
     }
 
     func noteMembers(_ membership: Membership, at index: LogIndex) {
-        if index > self.toldMembers?.index ?? 0 { self.toldMembers = (index, membership) }
+        // A peer that is behind must not replace newer members with older ones.
+        let knownIndex = self.toldMembers?.index ?? 0
+        if index > knownIndex { self.toldMembers = (index, membership) }
     }
 
     func checkInvariants() throws(BrokenInvariant) {

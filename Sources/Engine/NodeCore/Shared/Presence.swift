@@ -18,7 +18,11 @@ struct Presence {
     private var hasLostTouch = false
     private var stall: ClosedRange<Instant>?
 
-    init(now: Instant) { (self.awakeSince, self.tickedAt, self.connectedAt) = (now, now, now) }
+    init(now: Instant) {
+        self.awakeSince = now
+        self.tickedAt = now
+        self.connectedAt = now
+    }
 
     /// - Returns: the time since the last tick, if the process was frozen.
     mutating func tick(now: Instant, peers: [Peer], isProven: Bool) -> Nanoseconds? {
@@ -26,9 +30,12 @@ struct Presence {
         self.tickedAt = now
         if pause >= Self.absence { self.wokeAt = now }
         if peers.contains(where: \.isConnected) { self.connectedAt = now }
+        // Only a proven run has a place that another process could take. The mark stays, because news of that may come
+        // much later.
         if isProven, self.wasAway(now: now) || peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
         guard pause > Self.longestTurn else { return nil }
-        (self.awakeSince, self.stall) = (now, Instant(nanoseconds: now.nanoseconds - pause)...now)
+        self.awakeSince = now
+        self.stall = Instant(nanoseconds: now.nanoseconds - pause)...now
         return pause
     }
 
@@ -38,8 +45,11 @@ struct Presence {
     func lastStall(now: Instant) -> ClosedRange<Instant>? { self.isPaused(now: now) ? self.tickedAt...now : self.stall }
 
     func wasAway(now: Instant) -> Bool {
-        now - self.connectedAt >= Self.absence || now - self.tickedAt >= Self.absence
-            || self.wokeAt.map { now - $0 < Self.afterWaking } ?? false
+        let isCutOff = now - self.connectedAt >= Self.absence
+        // A process that has just woken may be asked before its first tick.
+        let isFrozen = now - self.tickedAt >= Self.absence
+        let hasJustWoken = self.wokeAt.map { now - $0 < Self.afterWaking } ?? false
+        return isCutOff || isFrozen || hasJustWoken
     }
 
     /// Whether another process may have taken this one's place. Peers admit one only after a silence.

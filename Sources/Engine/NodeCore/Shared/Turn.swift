@@ -14,12 +14,16 @@ package final class Turn {
     let startedAt: Instant
 
     init(_ configuration: NodeConfiguration, now: Instant) {
-        (self.configuration, self.now, self.startedAt) = (configuration, now, now)
+        self.configuration = configuration
+        self.now = now
+        self.startedAt = now
         self.random = Random(seed: configuration.seed)
         // Tickets start at random, so that a late answer to an earlier run's question matches no question of this run.
         self.lastReadTicket = self.random.next() >> 1
     }
 
+    /// Whether a quiet group is looked at in this tick. Each gets every sixteenth, and its id spreads the groups over
+    /// the ticks.
     func isTurnOfQuiet(_ id: GroupID) -> Bool { (self.ticks &+ id.rawValue >> 32) % 16 == 0 }
 
     /// Whether the group has had a turn since the previous tick.
@@ -36,9 +40,15 @@ package final class Turn {
     }
 
     /// Sets the turn's times. The monotonic time never goes back, but the wall clock may.
-    func reach(_ now: Instant, wall: WallTime) { (self.now, self.wall) = (max(self.now, now), wall) }
+    func reach(_ now: Instant, wall: WallTime) {
+        self.now = max(self.now, now)
+        self.wall = wall
+    }
 
     func countTick() { self.ticks &+= 1 }
 
-    func beginStop() { (self.isStopping, self.stopBegan) = (true, self.now) }
+    func beginStop() {
+        self.isStopping = true
+        self.stopBegan = self.now
+    }
 }

@@ -22,6 +22,7 @@ struct CheckpointQueue {
     private var balance = 0
 
     mutating func add(_ group: Group) {
+        // A group is due at every tick until its checkpoint begins, and must be listed only once.
         guard !group.checkpoint.isQueued else { return }
         group.checkpoint.isQueued = true
         self.waiting.append(group)

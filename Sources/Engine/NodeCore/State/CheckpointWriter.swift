@@ -26,7 +26,9 @@ package final class CheckpointWriter: CorePart {
     package private(set) var namedSnapshotsVersion: UInt64 = 0
 
     init(_ table: GroupTable, journal: JournalBatcher, disks: DiskWatch, memory: MemoryKeeper) {
-        (self.journal, self.disks, self.memory) = (journal, disks, memory)
+        self.journal = journal
+        self.disks = disks
+        self.memory = memory
         super.init(table)
     }
 
@@ -37,6 +39,7 @@ package final class CheckpointWriter: CorePart {
     /// Proposes as many of the due checkpoints as the queue lets begin.
     func proposeCheckpoints() {
         while let group = self.checkpointQueue.next(now: self.now) {
+            // The group may have been closed, or have ceased to be due, while it waited in the queue.
             guard group.agenda != nil, self.isCheckpointDue(of: group),
                 case .accepted = group.replica.propose(
                     .checkpoint, payload: group.checkpoint.isNextAwaited ? Checkpointer.awaitedPayload : [],
@@ -54,10 +57,12 @@ package final class CheckpointWriter: CorePart {
         guard group.isLeader, group.replica.hasCommittedInTerm, !group.checkpoint.isProposed,
             group.checkpoint.running == nil, group.incoming == nil, group.hasState, !self.yieldsToBackup(group)
         else { return false }
+        let age = self.now - group.checkpoint.lastAt
         let isDue =
             group.bytesSinceCheckpoint >= self.logDistance(of: group)
-            || self.now - group.checkpoint.lastAt >= Self.intervalForRoom && self.givesRoomBack(group)
-            || self.now - group.checkpoint.lastAt >= self.configuration.checkpointInterval && self.isWorthWriting(group)
+            || age >= Self.intervalForRoom && self.givesRoomBack(group)
+            || age >= self.configuration.checkpointInterval && self.isWorthWriting(group)
+        // Without news, a checkpoint would write the same state again.
         let hasNews = group.lastEffectiveIndex > group.checkpoint.lastIndex
         // All groups share the journal. So even a few entries of a quiet group, whatever their kind, keep every later
         // segment from being reused.
@@ -66,10 +71,13 @@ package final class CheckpointWriter: CorePart {
             && group.appliedIndex > group.checkpoint.lastIndex
         let isWanted =
             group.checkpoint.isWanted && self.now - group.checkpoint.lastAt >= self.pauseBeforeWanted(of: group)
+        // Even an idle state is compared from time to time, because memory can be corrupted.
         let isLong = self.now - group.checkpoint.lastAt >= self.configuration.comparisonInterval
         return holdsJournal || (isDue && hasNews) || isWanted || isLong
     }
 
+    /// Whether a checkpoint waits for a backup that is about to pin the state. One that is needed or far overdue does
+    /// not, so that backups cannot fill the log.
     private func yieldsToBackup(_ group: Group) -> Bool {
         self.now < group.checkpoint.reservedUntil && !group.checkpoint.isWanted
             && group.bytesSinceCheckpoint < 2 * self.logDistance(of: group)
@@ -138,6 +146,8 @@ package final class CheckpointWriter: CorePart {
     func beginCheckpoint(_ group: Group, at entry: Entry) {
         group.checkpoint.reached(entry, now: self.now, journalBytes: self.journal.bytes)
         // Only one snapshot is written at a time. If the last one is not done yet, this checkpoint is skipped.
+        // Nor is one taken between a command that was left out and its skip entry, since it would not show whether it
+        // has that command's effect.
         guard group.checkpoint.running == nil, group.crashGuard?.awaitsSkipEntry != true else { return }
         guard !self.isDeepInSpool(group) else { return }
         // A state that is being rebuilt must take its snapshot at the disputed checkpoint, so no earlier snapshot may
@@ -250,6 +260,7 @@ package final class CheckpointWriter: CorePart {
 
     /// The disk has refused the snapshot. The log stays as it is, and `LogLimit` asks for another checkpoint.
     package func snapshotFailed(_ id: GroupID, index: LogIndex) {
+        // A late result for a snapshot that was abandoned must not end the one that is running.
         guard let group = self.table.wake(id), let mark = group.checkpoint.running, mark.index == index else { return }
         if !group.checkpoint.isSerialised { group.machine.cancelCheckpoint() }
         group.checkpoint.end()
@@ -368,6 +379,7 @@ package final class CheckpointWriter: CorePart {
 
     /// Takes a snapshot of the state as it is now, without a checkpoint entry. No other replica can confirm it.
     func snapshotApplied(of group: Group) {
+        // The log must still have the applied entry, which gives the snapshot its mark.
         guard self.mayTry(group), group.appliedIndex > group.replica.log.baseIndex else { return }
         group.bound.triedAt = self.now
         self.beginCheckpoint(group, at: group.replica.log.entry(at: group.appliedIndex))
@@ -413,6 +425,7 @@ package final class CheckpointWriter: CorePart {
 /// is rebuilt from the log, and that log is gone.
 extension CheckpointWriter {
     func superviseJournalling(of group: Group) {
+        // A detached replica drops its log, so it must not be in a repair that needs the log.
         if group.replica.mayDetach, group.isSound, group.incoming == nil, group.healing == nil {
             self.abandonCheckpoint(of: group)
             group.replica.detach(now: self.now, into: &group.effects)

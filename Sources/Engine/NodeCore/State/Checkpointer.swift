@@ -56,7 +56,8 @@ struct Checkpointer {
     var isWanted = false
     /// Whether a caller outside the core waits for the next checkpoint, and for the running one. Followers learn of the
     /// wait from the entry's `awaitedPayload`.
-    var (isNextAwaited, isAwaited) = (false, false)
+    var isNextAwaited = false
+    var isAwaited = false
     /// A backup is about to pin the state, so a checkpoint that can wait does not begin before then.
     var reservedUntil = Instant(nanoseconds: 0)
     /// The newest snapshot that the journal durably names, or 0. It is behind `durable` while that one's record is on
@@ -69,10 +70,16 @@ struct Checkpointer {
 
     // MARK: Following the log
 
-    mutating func open(now: Instant, journalBytes: Int) { (self.lastAt, self.journalBytes) = (now, journalBytes) }
+    mutating func open(now: Instant, journalBytes: Int) {
+        self.lastAt = now
+        self.journalBytes = journalBytes
+    }
 
     /// The journal named this snapshot at startup.
-    mutating func recovered(at index: LogIndex) { (self.namedIndex, self.lastIndex) = (index, index) }
+    mutating func recovered(at index: LogIndex) {
+        self.namedIndex = index
+        self.lastIndex = index
+    }
 
     mutating func loaded(_ snapshot: IncomingSnapshot) {
         self.lastIndex = snapshot.mark.index
@@ -122,7 +129,10 @@ struct Checkpointer {
     mutating func serialised() { self.isSerialised = true }
 
     /// The running snapshot is durable, has failed or is abandoned.
-    mutating func end() { (self.running, self.isSerialised) = (nil, true) }
+    mutating func end() {
+        self.running = nil
+        self.isSerialised = true
+    }
 
     // MARK: Finished snapshots
 

@@ -92,6 +92,7 @@ final class HoleFiller: CorePart {
         guard let repair = group.holes else { return }
         group.replica.awaitFilling(behind: self.roster.queueing)
         if self.now - repair.toldAt >= Self.hope { self.tellFilled(group) }
+        // No snapshot is requested while one is already on its way.
         if let wanted = group.replica.snapshotWanted, group.incoming == nil,
             self.now - (repair.snapshotAsked ?? Instant(nanoseconds: 0)) >= Self.patience
         {
@@ -108,6 +109,7 @@ final class HoleFiller: CorePart {
             self.effects.messages.append((from.node, .snapshotWanted(group: group.id, atLeast: wanted.index)))
         }
         self.considerResigning(of: group)
+        // A snapshot that is on its way may still cover the holes, so the repair is not called hopeless meanwhile.
         guard !repair.isHopeless, self.now - repair.began >= Self.hope, group.replica.isFillingFruitless,
             group.incoming == nil, let holes = group.replica.log.holeSpan
         else { return }
@@ -124,6 +126,7 @@ final class HoleFiller: CorePart {
             group.holes!.stalled = nil
             return
         }
+        // The wait begins anew whenever the first hole has changed, because that is progress.
         guard let stalled = group.holes!.stalled, stalled.at == holes.first else {
             group.holes!.stalled = (holes.first, self.now)
             return

@@ -29,7 +29,11 @@ struct LogBound {
     func refusesWrites(now: Instant) -> Bool { self.closedAt != nil || self.isRefusedByLeader(now: now) }
 
     mutating func followRefusal(now: Instant) {
-        self.refusingSince = self.refusesWrites(now: now) ? self.refusingSince ?? now : nil
+        if !self.refusesWrites(now: now) {
+            self.refusingSince = nil
+        } else if self.refusingSince == nil {
+            self.refusingSince = now
+        }
     }
 }
 
@@ -55,7 +59,10 @@ final class LogLimit: CorePart {
 
     init(_ table: GroupTable, disks: DiskWatch, memory: MemoryKeeper, checkpoints: CheckpointWriter, judge: StateJudge)
     {
-        (self.disks, self.memory, self.checkpoints, self.judge) = (disks, memory, checkpoints, judge)
+        self.disks = disks
+        self.memory = memory
+        self.checkpoints = checkpoints
+        self.judge = judge
         super.init(table)
     }
 
@@ -97,13 +104,14 @@ final class LogLimit: CorePart {
         self.checkpoints.askForSnapshot(of: group)
         if group.bound.closedAt != nil { self.disks.announce(.log, of: group) }
         if let full = group.bound.fullAt, self.now - full >= Self.patience { self.snapshotAnywhere(group) }
-        group.bound.isStuck =
-            group.bound.failures >= 2 || group.bound.closedAt.map { self.now - $0 >= 2 * Self.patience } ?? false
+        let isLongClosed = group.bound.closedAt.map { self.now - $0 >= 2 * Self.patience } ?? false
+        group.bound.isStuck = group.bound.failures >= 2 || isLongClosed
     }
 
     /// The pressure of the log rises from nothing at five eighths of its limit to its height at seven eighths.
     private func pressOnWriters(of group: Group, fullness: Double) {
         let ofLog = min(1, max(0, (fullness - 5.0 / 8) * 4))
+        // The catalog is never slowed, because failovers and repairs wait for it.
         let mayPress = group.isLeader && group.id != .system
         group.brake.press(mayPress ? max(ofLog, group.lent.pressure) : 0, now: self.now)
     }

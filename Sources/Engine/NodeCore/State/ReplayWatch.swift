@@ -23,8 +23,13 @@ struct ReplayWatch {
     ///   - isCurrent: the replica knows how far the log is committed.
     mutating func follow(isBusy: Bool, isCurrent: Bool, now: Instant) {
         guard !self.hasCaughtUp else { return }
-        self.busySince = isBusy ? self.busySince ?? now : nil
+        if !isBusy {
+            self.busySince = nil
+        } else if self.busySince == nil {
+            self.busySince = now
+        }
         self.isLong = self.busySince.map { now - $0 >= Self.patience } ?? false
+        // A replica that does not know the commit index may look idle with most of its replay still ahead.
         self.hasCaughtUp = !isBusy && isCurrent
     }
 }

@@ -42,7 +42,10 @@ package final class Rewinder: CorePart {
 
     init(_ table: GroupTable, tails: TailKeeper, checkpoints: CheckpointWriter, loader: StateLoader, judge: StateJudge)
     {
-        (self.tails, self.checkpoints, self.loader, self.judge) = (tails, checkpoints, loader, judge)
+        self.tails = tails
+        self.checkpoints = checkpoints
+        self.loader = loader
+        self.judge = judge
         super.init(table)
     }
 
@@ -100,6 +103,8 @@ package final class Rewinder: CorePart {
     /// Undoes all effects of the entries after `index`. If any of them was applied, the state is rebuilt.
     private func goBack(_ group: Group, to index: LogIndex) {
         self.tails.noteRollback(of: group)
+        // New entries will use the indexes after the cut. A mark that stayed beyond it would take them for done
+        // already.
         group.noticedIndex = min(group.noticedIndex, index)
         group.lastEffectiveIndex = min(group.lastEffectiveIndex, index)
         group.lastTimeIndex = min(group.lastTimeIndex, index)
@@ -109,6 +114,7 @@ package final class Rewinder: CorePart {
         if let running = group.checkpoint.running, running.index > index {
             self.checkpoints.abandonCheckpoint(of: group)
         }
+        // A state cannot undo a command. So it is rebuilt if it has any part of an entry after the cut.
         let isAnew = group.appliedIndex > index || (group.appliedIndex == index && group.isMidEntry)
         self.checkpoints.dropPendingSnapshots(of: group, after: isAnew ? 0 : index)
         group.digests.forget(self.configuration.me, after: index)

@@ -17,7 +17,10 @@ package final class RotRepairer: CorePart {
     private(set) var rot = RotRepair()
 
     init(_ table: GroupTable, book: IncidentBook, proof: DiskProof, tails: TailKeeper, healer: SnapshotHealer) {
-        (self.book, self.proof, self.tails, self.healer) = (book, proof, tails, healer)
+        self.book = book
+        self.proof = proof
+        self.tails = tails
+        self.healer = healer
         super.init(table)
     }
 
@@ -38,6 +41,7 @@ package final class RotRepairer: CorePart {
     // MARK: Small files
 
     private func fileRotten(_ file: NodeFile, _ reason: String, _ window: Nanoseconds) {
+        // Each pass of the scrubber finds the damage again, and it must be counted once.
         guard !self.rot.files.contains(file) else { return }
         self.book.noteRot(window)
         self.rot.files.append(file)
@@ -62,6 +66,7 @@ package final class RotRepairer: CorePart {
     }
 
     private func settlePeerRuns() {
+        // The file counts as repaired only when a version from after the damage is durable.
         guard let version = self.rot.peerRunsVersion, self.proof.runMemory.durableVersion >= version else { return }
         self.rot.peerRunsVersion = nil
         let bytes = self.proof.runMemory.durable.file.count
@@ -105,6 +110,7 @@ package final class RotRepairer: CorePart {
     func rewriteRot() {
         self.settlePeerRuns()
         guard !self.rot.segments.isEmpty else { return }
+        // A segment whose last batch is still in flight waits, so that the repair adds one stretch at a time.
         for at in self.rot.segments.indices where self.rot.segments[at].ticket == nil {
             self.dropCovered(&self.rot.segments[at])
             if self.rot.segments[at].isBegun {
@@ -156,6 +162,7 @@ package final class RotRepairer: CorePart {
     private func rewriteStretch(of segment: inout RotRepair.Segment) {
         var bytes = 0
         for at in segment.pending.indices {
+            // A log with holes may lack the very entries that would be written.
             guard let group = self.table.wake(segment.pending[at].group), group.replica.log.isWhole else { continue }
             guard segment.pending[at].first >= group.replica.log.firstIndex else { continue }
             while segment.pending[at].first <= segment.pending[at].last, bytes < Self.stretch {

@@ -66,7 +66,9 @@ package final class SnapshotHealer: CorePart {
     private let loader: StateLoader
 
     init(_ table: GroupTable, book: IncidentBook, checkpoints: CheckpointWriter, loader: StateLoader) {
-        (self.book, self.checkpoints, self.loader) = (book, checkpoints, loader)
+        self.book = book
+        self.checkpoints = checkpoints
+        self.loader = loader
         super.init(table)
     }
 
@@ -89,7 +91,8 @@ package final class SnapshotHealer: CorePart {
             //
             // 1. The file is bad, and being rebuilt beside a state that is served from.
             // 2. The log is cut, and that state dropped: the file is wanted now. The empty state must not be taken for it.
-            (group.healing!.mark, group.healing!.lacksState) = (incoming.mark, true)
+            group.healing!.mark = incoming.mark
+            group.healing!.lacksState = true
             return self.startAgain(group)
         }
         self.beginHealing(group, incoming.mark, lacksState: true, reason: reason)
@@ -106,6 +109,8 @@ package final class SnapshotHealer: CorePart {
 
     /// A finished file is bad.
     package func snapshotRotten(_ id: GroupID, index: LogIndex, reason: String) {
+        // Only the snapshot that counts needs a repair. An older file is obsolete, and one that is coming in will
+        // replace this one.
         guard let group = self.table.wake(id), group.healing == nil, group.incoming == nil,
             let mark = group.checkpoint.durable, mark.index == index
         else { return }
@@ -182,12 +187,14 @@ package final class SnapshotHealer: CorePart {
         guard let member = candidates.first(where: { $0 == healing.asked?.member }) ?? candidates.first else {
             group.healing!.asked = nil
             let hasAsked = self.roster.peers.contains { healing.refused.contains($0.member) }
+            // If no peer has been asked, they are only not connected yet, and the repair waits for them.
             guard hasAsked || self.roster.peers.isEmpty else { return }
             group.healing!.hasNoSource = true
             // No peer can supply the frame. The old file may have had valid frames of another snapshot, so the next
             // attempt does without them.
             return hasAsked ? self.startAgain(group) : self.beginStage(.replacing, of: group)
         }
+        // Another peer begins at the start of the frame, so that a bad frame can be blamed on one peer.
         if member != healing.asked?.member { group.healing!.offset = healing.frame }
         group.healing!.asked = (member, self.now)
         self.effects.messages.append(
@@ -200,6 +207,7 @@ package final class SnapshotHealer: CorePart {
     func receiveSnapshotBlocks(
         _ id: GroupID, index: LogIndex, offset: UInt64, bytes: [UInt8], from member: MemberID
     ) {
+        // Only the answer to the latest question is taken. A late one would be written at the wrong place.
         guard let group = self.table.wake(id), let healing = group.healing, healing.stage == .rebuilding,
             !healing.isWithDisk, healing.mark.index == index, healing.asked?.member == member,
             healing.offset == offset
@@ -307,6 +315,7 @@ package final class SnapshotHealer: CorePart {
             }
             self.askForBlocks(of: group)
         case .replacing:
+            // A peer's snapshot is on its way, and will end the healing.
             if let incoming = group.incoming, incoming.from != self.configuration.me { return }
             if self.now - healing.stageBegan >= Self.roundOfStage, !self.roster.peers.isEmpty {
                 group.healing!.usesOld = true

@@ -31,9 +31,16 @@ package final class SnapshotReceiver: CorePart {
         bulk: BulkTraffic, checkpoints: CheckpointWriter, loader: StateLoader, healer: SnapshotHealer,
         judge: StateJudge, sender: SnapshotSender, fetcher: CopyFetcher
     ) {
-        (self.journal, self.disks, self.memory, self.tails) = (journal, disks, memory, tails)
-        (self.bulk, self.checkpoints, self.loader, self.healer) = (bulk, checkpoints, loader, healer)
-        (self.judge, self.sender) = (judge, sender)
+        self.journal = journal
+        self.disks = disks
+        self.memory = memory
+        self.tails = tails
+        self.bulk = bulk
+        self.checkpoints = checkpoints
+        self.loader = loader
+        self.healer = healer
+        self.judge = judge
+        self.sender = sender
         self.fetcher = fetcher
         super.init(table)
     }
@@ -59,13 +66,13 @@ package final class SnapshotReceiver: CorePart {
         self.bulk.received(piece.bytes.count, from: member.node)
         // A sick disk takes no snapshot; the leader sends again.
         guard self.disks.disk.isWell, let group = self.table.wake(piece.group) else { return }
-        let isTaken =
-            piece.term == 0
-            ? self.fetcher.accepts(piece, in: group) || self.borrows(piece.mark, group)
-            : group.replica.acceptSnapshot(from: member, term: piece.term, now: self.now, into: &group.effects)
-        guard isTaken else { return }
-        if piece.mark.index > group.replica.commitIndex, piece.mark.index < group.indexPastHalt ?? 0 { return }
-        guard piece.mark.index > group.replica.commitIndex || self.restores(piece.mark, group) else {
+        guard self.isFromRightfulSender(piece, member, group) else { return }
+
+        let isBeyondCommit = piece.mark.index > group.replica.commitIndex
+        // A halted replica takes no snapshot from before the skip entry. It would have the effect of the skipped
+        // command, and replace what may be the only state without it.
+        if isBeyondCommit, let least = group.indexPastHalt, piece.mark.index < least { return }
+        guard isBeyondCommit || self.restores(piece.mark, group) else {
             // This replica already has these entries, from the log or an earlier transfer. It says so only once they
             // are durable, because the leader counts the reply as an acknowledgement. The sender asks again.
             guard group.replica.durableIndex >= piece.mark.index else { return }
@@ -79,22 +86,33 @@ package final class SnapshotReceiver: CorePart {
         if let incoming = group.incoming, incoming.machine != nil || incoming.isStaging {
             // The disk is busy with an earlier piece or with loading, which may take any time. This reply keeps the
             // sender waiting.
-            let offset = incoming.mark == piece.mark && incoming.size == piece.size ? incoming.lastOffset : 0
-            return self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: offset)
+            let isSameSnapshot = incoming.mark == piece.mark && incoming.size == piece.size
+            return self.askForMore(of: piece, from: member, at: isSameSnapshot ? incoming.lastOffset : 0)
         }
         // A state that stays in use during the transfer writes snapshots of its own. The piece is ignored while that
         // state is writing a file of the same name, or has yet to pass that checkpoint.
-        let replacesState =
-            piece.mark.index <= group.replica.commitIndex && group.healing?.lacksState == false && group.halt == nil
+        let replacesState = !isBeyondCommit && group.healing?.lacksState == false && group.halt == nil
         if replacesState, group.appliedIndex < piece.mark.index || group.checkpoint.running?.index == piece.mark.index {
             return
         }
+        self.stage(piece, from: member, in: group, replacesState: replacesState)
+    }
+
+    /// A piece with a term must come from that term's leader, since a deposed one could replace acknowledged entries. A
+    /// piece with the term 0 is lent by any peer, and is taken only if this replica has asked for that snapshot.
+    private func isFromRightfulSender(_ piece: SnapshotPiece, _ member: MemberID, _ group: Group) -> Bool {
+        guard piece.term != 0 else { return self.fetcher.accepts(piece, in: group) || self.borrows(piece.mark, group) }
+        return group.replica.acceptSnapshot(from: member, term: piece.term, now: self.now, into: &group.effects)
+    }
+
+    /// Hands the piece to the disk if it is the next one of its snapshot. Otherwise the sender is told where to go on.
+    private func stage(_ piece: SnapshotPiece, from member: MemberID, in group: Group, replacesState: Bool) {
+        let isOtherSnapshot = group.incoming?.mark != piece.mark || group.incoming?.size != piece.size
+        // A copy keeps what it has if a sender starts from the beginning.
         let beginsAgain = piece.offset == 0 && group.copying == nil
-        if group.incoming?.mark != piece.mark || group.incoming?.size != piece.size || beginsAgain {
-            guard piece.offset == 0 else {
-                self.loader.reply(.more, to: member, group: group.id, index: piece.mark.index, nextOffset: 0)
-                return
-            }
+        if isOtherSnapshot || beginsAgain {
+            guard piece.offset == 0 else { return self.askForMore(of: piece, from: member, at: 0) }
+            // Unless a majority has confirmed it, the state is only a copy, and no witness in the comparison of states.
             group.incoming = IncomingSnapshot(
                 mark: piece.mark, from: member, term: piece.term, size: piece.size, lastHeard: self.now,
                 standing: piece.standing == .confirmed ? .confirmed : .lent)
@@ -103,15 +121,17 @@ package final class SnapshotReceiver: CorePart {
         if replacesState { group.incoming?.replacesState = true }
         group.incoming?.lastHeard = self.now
         group.incoming?.from = member
+        // A piece that is repeated or out of order would leave a gap in the file.
         guard piece.offset == group.incoming?.nextOffset else {
-            self.loader.reply(
-                .more, to: member, group: group.id, index: piece.mark.index,
-                nextOffset: group.incoming?.nextOffset ?? 0)
-            return
+            return self.askForMore(of: piece, from: member, at: group.incoming?.nextOffset ?? 0)
         }
         group.incoming?.isStaging = true
         group.incoming?.lastOffset = piece.offset
         self.effects.snapshots.append(.stage(piece))
+    }
+
+    private func askForMore(of piece: SnapshotPiece, from member: MemberID, at offset: UInt64) {
+        self.loader.reply(.more, to: member, group: piece.group, index: piece.mark.index, nextOffset: offset)
     }
 
     /// A piece is staged. `isWhole`: all bytes are there, checked and durable. `isDamaged`: they are there and wrong.
@@ -127,6 +147,8 @@ package final class SnapshotReceiver: CorePart {
             self.loader.reply(.damaged, to: from, group: id, index: index, nextOffset: 0)
         } else if isWhole, let incoming = group.incoming {
             if incoming.replacesState, group.healing?.lacksState != true {
+                // The state has gone on serving during the transfer, and is given up only if it still needs this
+                // snapshot.
                 guard self.restores(incoming.mark, group) else { return group.incoming = nil }
                 self.healer.giveUpState(of: group, for: incoming.mark)
             }
@@ -204,12 +226,15 @@ package final class SnapshotReceiver: CorePart {
         try self.restore(
             UnsafeRawBufferPointer(start: nil, count: 0), isLast: true, into: machine, incoming.mark, of: id)
         guard let digest else { return }
+        // A state that a majority contradicts must not spread. A restart's own snapshot is loaded all the same, and
+        // judged afterwards.
         if incoming.from != self.configuration.me || group.healing != nil,
             self.judge.isRefuted(digest, incoming.mark, in: group)
         {
             return self.healer.snapshotUnreadable(id, number: number, reason: "a majority has another state there")
         }
-        if let copy = group.copying, copy.mark == incoming.mark, digest != copy.digest ?? digest {
+        // A copy's pieces may come from several peers, so only the digest shows that they make the announced state.
+        if let copy = group.copying, copy.mark == incoming.mark, let announced = copy.digest, digest != announced {
             return self.healer.snapshotUnreadable(
                 id, number: number, reason: "it has not the digest that was announced")
         }

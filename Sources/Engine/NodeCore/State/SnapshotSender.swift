@@ -49,7 +49,10 @@ package final class SnapshotSender: CorePart {
     init(
         _ table: GroupTable, bulk: BulkTraffic, checkpoints: CheckpointWriter, healer: SnapshotHealer, judge: StateJudge
     ) {
-        (self.bulk, self.checkpoints, self.healer, self.judge) = (bulk, checkpoints, healer, judge)
+        self.bulk = bulk
+        self.checkpoints = checkpoints
+        self.healer = healer
+        self.judge = judge
         super.init(table)
     }
 
@@ -94,7 +97,8 @@ package final class SnapshotSender: CorePart {
     }
 
     private func awaitTurn(_ group: Group, _ at: Int) {
-        (group.outgoing[at].awaitsTurn, group.outgoing[at].since) = (true, self.now)
+        group.outgoing[at].awaitsTurn = true
+        group.outgoing[at].since = self.now
         let transfer = group.outgoing[at]
         self.bulk.want(.snapshot(group.id), bytes: transfer.bytesLeft, of: group.id, to: transfer.to.node)
     }
@@ -113,8 +117,10 @@ package final class SnapshotSender: CorePart {
         let bytes = transfer.silences > 0 ? BulkAccount.smallestPiece : limit
         transfer.pacedUntil = start + .seconds(1) * UInt64(bytes) / Self.pace
         if !transfer.hasBegun { self.tellDigest(at: transfer.mark.index, of: group, to: member) }
-        (transfer.hasBegun, transfer.awaitsTurn) = (true, false)
-        (transfer.since, transfer.appliedIndex) = (self.now, group.appliedIndex)
+        transfer.hasBegun = true
+        transfer.awaitsTurn = false
+        transfer.since = self.now
+        transfer.appliedIndex = group.appliedIndex
         group.outgoing[at] = transfer
         self.effects.snapshots.append(
             .read(
@@ -135,12 +141,14 @@ package final class SnapshotSender: CorePart {
     package func snapshotRead(
         _ id: GroupID, index: LogIndex, offset: UInt64, size: UInt64, bytes: [UInt8]?, for member: MemberID
     ) {
+        // A node that has ceased to lead must not send in a leader's name. A lent snapshot needs no leader.
         guard let group = self.table.wake(id),
             let at = group.outgoing.firstIndex(where: { $0.to == member && $0.mark.index == index }),
             group.isLeader || group.outgoing[at].isLent
         else { return }
-        let isLost =
-            group.outgoing[at].isBehind && offset < size && group.hasBadPages && group.healing?.hasNoSource ?? false
+        // A page that no peer has either is sent as lost, or the member could never follow again.
+        let hasNoSource = group.healing?.hasNoSource ?? false
+        let isLost = group.outgoing[at].isBehind && offset < size && group.hasBadPages && hasNoSource
         guard let bytes = bytes ?? (isLost ? PageGathering.lostPage : nil) else {
             self.healer.snapshotRotten(id, index: index, reason: "its file cannot be read")
             group.lent[member]?.isUnreadable = true
@@ -217,13 +225,17 @@ package final class SnapshotSender: CorePart {
         guard group.isLeader || transfer.isLent, let peer = self.roster.place(ofPeer: transfer.to.node),
             self.roster.peers[peer].member == transfer.to
         else { return false }
+        // A transfer that still waits for its first turn takes the newest snapshot, so that no log has to be kept for
+        // an older one.
         if !transfer.hasBegun {
             guard let newest = group.checkpoint.durable, self.judge.mayLend(newest.index, of: group) else {
                 return false
             }
-            (group.outgoing[at].mark, group.outgoing[at].standing) = (newest, group.checkpoint.standing)
+            group.outgoing[at].mark = newest
+            group.outgoing[at].standing = group.checkpoint.standing
         }
         guard self.roster.silence(of: transfer.to.node, since: transfer.since) > .seconds(1) else { return true }
+        // Waiting for a turn on a working link is no silence of the peer.
         if !transfer.awaitsTurn || self.roster.peers[peer].isInDoubt { group.outgoing[at].silences += 1 }
         // A peer that is only busy has answered by now. One that refuses this snapshot may take others.
         if !transfer.awaitsTurn, transfer.silences > 0 { self.bulk.end(.snapshot(group.id), to: transfer.to.node) }

@@ -38,7 +38,10 @@ package final class StateJudge: CorePart {
         _ table: GroupTable, book: IncidentBook, checkpoints: CheckpointWriter, loader: StateLoader,
         healer: SnapshotHealer
     ) {
-        (self.book, self.checkpoints, self.loader, self.healer) = (book, checkpoints, loader, healer)
+        self.book = book
+        self.checkpoints = checkpoints
+        self.loader = loader
+        self.healer = healer
         super.init(table)
     }
 
@@ -55,6 +58,7 @@ package final class StateJudge: CorePart {
         let me = self.configuration.me
         var said = StateDigest(
             group: group.id, index: mark.index, entryHash: mark.hash, standing: standing, digest: digest)
+        // The same state at the same entry keeps the best standing that it has had.
         if let before = group.digests[me, mark.index], before.digest == digest, before.entryHash == mark.hash {
             said.standing = max(standing, before.standing)
         }
@@ -106,14 +110,23 @@ package final class StateJudge: CorePart {
         group.checkpoint.awaitConfirmation(of: pending)
         let isCopy = group.checkpoint.standing == .lent
         group.toldDigestsAt = self.now
-        self.noteOwn(
-            digest, pending.mark, isCopy ? .copied : isAgain && isSame ? .reproduced : .computed, in: group)
+        let standing: StateDigest.Standing
+        if isCopy {
+            // A state that was built on a peer's unconfirmed snapshot only repeats that peer, and is no witness.
+            standing = .copied
+        } else if isAgain && isSame {
+            standing = .reproduced
+        } else {
+            standing = .computed
+        }
+        self.noteOwn(digest, pending.mark, standing, in: group)
         if isAgain {
             group.divergence!.stage = .reproduced
             group.divergence!.doubted = digest
         }
         self.compare(group)
         let waiting = group.checkpoint.pending
+        // A state in doubt keeps all its pending snapshots, and lets none count unconfirmed.
         guard waiting.count > Self.maxPending, group.divergence == nil else { return }
         if self.now - group.checkpoint.waitsSince >= Self.patienceForConfirmation {
             self.adoptUnconfirmed(pending, of: group)
@@ -209,7 +222,9 @@ package final class StateJudge: CorePart {
             if confirmed.mark.index > group.settledIndex { group.rebuilds = 0 }
         }
         if group.divergence != nil { return self.judgeDivergence(of: group) }
+        // A detached replica has dropped the log from which its state would be rebuilt.
         guard !group.replica.isDetached else { return }
+        // A state that is lost or being loaded cannot be judged.
         guard group.incoming?.machine == nil, !(group.healing?.lacksState ?? false) else { return }
         // The newest checkpoint with a verdict decides. If the states are equal there, an earlier difference has left
         // no trace.
@@ -226,42 +241,54 @@ package final class StateJudge: CorePart {
         }
     }
 
+    /// Acts on the verdict at the disputed checkpoint. While the state is being replayed or fetched, it has no digest
+    /// there to judge.
     private func judgeDivergence(of group: Group) {
         guard let divergence = group.divergence, divergence.stage == .waiting || divergence.stage == .reproduced else {
             return
         }
-        switch self.verdict(at: divergence.index, in: group) {
+        let verdict = self.verdict(at: divergence.index, in: group)
+        switch verdict {
         case .confirmed:
             self.endDivergence(of: group, "state of \(group.id) made anew from the log, as a majority has it")
         case .odd(let digest):
             group.divergence!.expected = digest
             self.dropState(of: group)
         case .disputed, .open:
-            let me = self.configuration.me
-            guard let own = group.digests[me, divergence.index] else { return }
-            guard divergence.stage == .reproduced else {
-                // The replica that differed may have corrected itself, or its digest may be gone. The doubt ends if
-                // another voter shares this state, or if no replay is possible. Otherwise a replay decides.
-                let isOpen = self.verdict(at: divergence.index, in: group) == .open
-                let isAgreed = group.digests.isSharedByOther(own, of: me, group.replica.membership)
-                if isOpen, isAgreed || !self.canReplay(group) {
-                    self.endDivergence(of: group, "nobody differs any more in \(group.id)")
-                }
-                return
+            guard let own = group.digests[self.configuration.me, divergence.index] else { return }
+            let isUncontested = verdict == .open
+            if divergence.stage == .reproduced {
+                self.judgeReplay(own, of: group, expected: divergence.expected, isUncontested: isUncontested)
+            } else if isUncontested {
+                self.considerEndingDoubt(about: own, of: group)
             }
-            if let expected = divergence.expected {
-                // The remembered digest is used, because the majority that reported it may be away by now.
-                guard own.digest != expected else {
-                    return self.endDivergence(of: group, "state of \(group.id) made anew from the log")
-                }
-                return self.dropState(of: group)
-            }
-            let isOpen = self.verdict(at: divergence.index, in: group) == .open
-            guard isOpen || own.standing >= .reproduced,
-                !group.digests.isContradictedByProof(own, of: me, group.replica.membership)
-            else { return self.becomeStuck(group) }
-            self.endDivergence(of: group, "log of \(group.id) applied again, with the same state")
         }
+    }
+
+    /// Nobody differs any more, because the replica that did has corrected itself, or its digest is gone. The second
+    /// case proves nothing. So the doubt ends only if another voter shares this state, or if no replay is possible.
+    /// Otherwise a replay decides.
+    private func considerEndingDoubt(about own: StateDigest, of group: Group) {
+        let isShared = group.digests.isSharedByOther(own, of: self.configuration.me, group.replica.membership)
+        guard isShared || !self.canReplay(group) else { return }
+        self.endDivergence(of: group, "nobody differs any more in \(group.id)")
+    }
+
+    /// Judges the state that a replay has made, while no majority is known.
+    private func judgeReplay(_ own: StateDigest, of group: Group, expected: Hash128?, isUncontested: Bool) {
+        if let expected {
+            // The remembered digest is used, because the majority that reported it may be away by now.
+            guard own.digest == expected else { return self.dropState(of: group) }
+            return self.endDivergence(of: group, "state of \(group.id) made anew from the log")
+        }
+        // A replay that came to a new state, from which another replica differs, has shown nothing.
+        guard isUncontested || own.standing >= .reproduced else { return self.becomeStuck(group) }
+        // If two replicas have each come to their own state twice, neither can claim to be right. Both would otherwise
+        // serve different data.
+        guard !group.digests.isContradictedByProof(own, of: self.configuration.me, group.replica.membership) else {
+            return self.becomeStuck(group)
+        }
+        self.endDivergence(of: group, "log of \(group.id) applied again, with the same state")
     }
 
     /// Reports that an operator is needed: there is no majority, and a replay did not decide.
@@ -310,6 +337,7 @@ package final class StateJudge: CorePart {
         let isGood = self.canReplay(group)
         group.digests.forget(
             self.configuration.me, after: min(durable?.index ?? 0, divergence.index - 1))
+        // Replays and fetches alternate, because a second replay would only repeat what the first one did.
         guard isGood, group.rebuilds % 2 == 1 else { return self.fetchState(of: group) }
         group.divergence!.stage = .replaying
         self.loader.replay(group)

@@ -51,13 +51,17 @@ package final class StateLoader: CorePart {
     func replaceState(
         of group: Group, with machine: any StateMachine, madeOf index: LogIndex = 0, hasGoneBack: Bool = false
     ) {
+        // A new catalog begins at the first version, so the agreed one is noted before it is lost.
         if group.id == .system { self.table.willReplaceCatalog() }
         self.retireState(of: group)
         group.machine = machine
         group.halt = nil
         group.replay.begin()
         group.crashGuard?.stateReplaced()
+        // The new state's notices begin after its index. Guests that have heard less are told that they have missed
+        // some.
         group.host?.backlog = Backlog(after: index)
+        // While a guest answers this node's clients, they see nothing of this copy.
         guard group.hasClients else { return }
         self.effects.events.append(.stateReplaced(group.id, hasSkipped: hasGoneBack || index > group.noticedIndex))
     }

@@ -70,6 +70,8 @@ package final class Confirmer: CorePart {
     }
 
     private func settleConfirmations(_ system: Group, _ advance: (Group) -> Void) {
+        // A former leader of the system group will not answer, so its rounds are asked again without waiting for their
+        // timeout.
         if self.confirmations.leader != system.replica.leader {
             self.confirmations.leader = system.replica.leader
             while let at = self.confirmations.rounds.firstIndex(where: { $0.index == nil }) {
@@ -77,6 +79,7 @@ package final class Confirmer: CorePart {
             }
         }
         while let round = self.confirmations.rounds.first {
+            // Only a catalog that has reached the read index shows every appointment from before the question.
             if let index = round.index, system.hasState, index <= system.appliedIndex {
                 self.confirmations.rounds.removeFirst()
                 for question in round.questions { self.confirm(question, advance) }
@@ -97,7 +100,12 @@ package final class Confirmer: CorePart {
     }
 
     private func confirm(_ question: Confirmations.Question, _ advance: (Group) -> Void) {
-        if question.group == .system { (self.table.catalogQuestion, self.effects.wantsTurn) = (.answered, true) }
+        if question.group == .system {
+            self.table.catalogQuestion = .answered
+            self.effects.wantsTurn = true
+        }
+        // If the catalog has appointed another run or a later term, this primary is deposed. Confirming it would let it
+        // answer reads with old values.
         guard let group = self.table.wake(question.group), let record = self.catalog.records[question.group],
             record.primary == self.turn.present, record.term == group.replica.term
         else { return }

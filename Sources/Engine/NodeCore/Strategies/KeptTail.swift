@@ -52,12 +52,18 @@ package struct KeptTail: Sendable {
     func file(of node: NodeID, by ledger: TailLedger, _ hasEnded: (NodeID, Run) -> Bool) -> TailLedger.File {
         var file = TailLedger.File(node: node, name: self.name, writes: 0, bytes: 0, origins: [])
         for stretch in self.stretches {
-            let (first, count) = (stretch.sequences.lowerBound, UInt64(stretch.sequences.count))
+            let first = stretch.sequences.lowerBound
+            let count = UInt64(stretch.sequences.count)
             let end = ledger.end(of: stretch.stream, from: stretch.node, into: self.group)
+            // A run that is still alive will say where its answers ended, so nothing is guessed for it.
             guard end != nil || hasEnded(stretch.node, OriginStream.nodeRun(stretch.stream)) else { continue }
-            let lost = end.map { $0.answered < first ? 0 : min(count, $0.answered - first + 1) } ?? count
+            // Only answered commands are lost, since the origin sends the others again. If it has never said, any of
+            // them may have been answered.
+            var lost = count
+            if let end { lost = end.answered < first ? 0 : min(count, end.answered - first + 1) }
             file.bytes += stretch.bytes * lost / count
-            guard lost > 0, !(end?.isCounted ?? false) else { continue }
+            // Writes that their origin has counted itself must not be counted twice.
+            guard lost > 0, end?.isCounted != true else { continue }
             file.writes += lost
             if !file.origins.contains(stretch.node) { file.origins.append(stretch.node) }
         }

@@ -45,7 +45,9 @@ package final class TailKeeper: CorePart {
     private(set) var reports: TailReports
 
     init(_ table: GroupTable, book: IncidentBook, disks: DiskWatch, desk: ClientDesk) {
-        (self.book, self.disks, self.desk) = (book, disks, desk)
+        self.book = book
+        self.disks = disks
+        self.desk = desk
         self.reports = TailReports(kept: table.configuration.keptTails)
         super.init(table)
     }
@@ -55,63 +57,95 @@ package final class TailKeeper: CorePart {
     func reportTails() {
         let system = self.system
         self.forgetToldEnds()
-        guard !self.reports.isEmpty || !self.catalog.records.all.isEmpty,
-            system.hasState, system.origin.state == .open, system.origin.isEmpty
-        else { return }
+        // Only groups with a record can have a former primary that has yet to settle.
+        guard !self.reports.isEmpty || !self.catalog.records.all.isEmpty else { return }
+        guard system.hasState, system.origin.state == .open, system.origin.isEmpty else { return }
         self.effects.marks.reach(
             .streamEndsUnderConsensus, if: self.catalog.records.all.isEmpty && !self.reports.ends.isEmpty)
-        let ledger = self.catalog.tails
-        let me = self.configuration.me
-        let isRecent = self.table.hasAgreed(on: .recovery)
-        var words = isRecent ? self.changesOfFiles() : []
+
+        // Older programs know neither copies of files nor ends of streams.
+        let knowsRecovery = self.table.hasAgreed(on: .recovery)
+        var words = knowsRecovery ? self.changesOfFiles() : []
         for tail in self.reports.kept {
-            guard !tail.isEmpty else {
-                self.forgetTail(tail.name)
-                continue
-            }
-            if let item = ledger.item(with: tail.name, of: isRecent ? nil : me.node) {
-                if item.isDropped { self.forgetTail(tail.name) }
-            } else if let record = self.catalog.records[tail.group] {
-                guard record.history.successor(lacking: tail.first.index, of: tail.first.term) != nil else { continue }
-                words.append(
-                    .kept(
-                        tail.file(of: me.node, by: ledger, self.hasEnded), tail.group, first: tail.first.index,
-                        term: tail.first.term))
-            } else if self.catalog.spaces.hasDropped(tail.group) {
-                self.forgetTail(tail.name)
-            }
+            if let word = self.review(tail, knowsRecovery: knowsRecovery) { words.append(word) }
         }
-        self.reports.lost.removeAll { lost in
-            guard let beginnings = self.catalog.records[lost.group]?.history.beginnings else { return true }
-            if beginnings.contains(where: { $0.term == lost.term }) {
-                return ledger.item(of: lost.group, lost.term)?.told.contains { $0.node == me.node } ?? false
-            }
-            // The catalog has moved past that term without recording its beginning, so what its log lacked was not lost
-            // with it.
-            return (beginnings.last?.term ?? 0) > lost.term
-        }
+
+        self.forgetToldLosses()
         var uncounted: Set<GroupID> = []
         for lost in self.reports.lost {
+            // A loss is booked on the term that lacked the writes, so it waits until the catalog has that term's
+            // beginning.
             if self.catalog.records[lost.group]!.history.beginnings.contains(where: { $0.term == lost.term }) {
-                words.append(.lost(lost.group, lost.term, me.node, writes: lost.writes))
+                words.append(.lost(lost.group, lost.term, self.configuration.me.node, writes: lost.writes))
             } else {
                 uncounted.insert(lost.group)
             }
         }
         // A stream's end lets the former primary settle, so it is not reported before the count of its lost writes.
-        if isRecent { words += self.reports.ends.filter { !uncounted.contains($0.group) }.map { .streamEnded($0) } }
-        if words.isEmpty {
-            for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
-                guard let group = self.table.wake(id), !group.replica.isParting, group.replica.leader != nil,
-                    group.replica.isOfLeader(through: group.replica.lastIndex), self.hasCounted(id, by: record)
-                else { continue }
-                words.append(.settled(id, me))
-            }
+        if knowsRecovery {
+            words += self.reports.ends.filter { !uncounted.contains($0.group) }.map { .streamEnded($0) }
         }
+        // Settling makes the ledger call the loss exact, so it waits until this node has nothing else to report.
+        if words.isEmpty { words = self.settlements() }
         for word in words {
             self.table.tellCatalog(.tail(word))
             self.effects.wantsTurn = true
         }
+    }
+
+    /// The report of a file that the catalog does not list yet. A file that nobody needs any more is deleted instead.
+    private func review(_ tail: KeptTail, knowsRecovery: Bool) -> TailLedger.Word? {
+        // Without a client's command, the file holds nothing that could be replayed.
+        guard !tail.isEmpty else {
+            self.forgetTail(tail.name)
+            return nil
+        }
+        let ledger = self.catalog.tails
+        let me = self.configuration.me.node
+        if let item = ledger.item(with: tail.name, of: knowsRecovery ? nil : me) {
+            if item.isDropped { self.forgetTail(tail.name) }
+            return nil
+        }
+        guard let record = self.catalog.records[tail.group] else {
+            // A catalog that merely lacks the group may be behind, and the file may be the only copy of acknowledged
+            // writes.
+            if self.catalog.spaces.hasDropped(tail.group) { self.forgetTail(tail.name) }
+            return nil
+        }
+        // The catalog files a tail under the term that lacked its entries, and may not know that term yet.
+        guard record.history.successor(lacking: tail.first.index, of: tail.first.term) != nil else { return nil }
+        let file = tail.file(of: me, by: ledger, self.hasEnded)
+        return .kept(file, tail.group, first: tail.first.index, term: tail.first.term)
+    }
+
+    /// Forgets the counts of lost writes that the catalog has, or has no place for. Each count that stays has a record.
+    private func forgetToldLosses() {
+        let ledger = self.catalog.tails
+        let me = self.configuration.me.node
+        self.reports.lost.removeAll { lost in
+            guard let beginnings = self.catalog.records[lost.group]?.history.beginnings else { return true }
+            if beginnings.contains(where: { $0.term == lost.term }) {
+                return ledger.item(of: lost.group, lost.term)?.told.contains { $0.node == me } ?? false
+            }
+            // The catalog has moved past that term without recording its beginning, so what its log lacked was not lost
+            // with it.
+            return (beginnings.last?.term ?? 0) > lost.term
+        }
+    }
+
+    /// For each group in which this node is a former primary that has reported all it had, the word that says so.
+    private func settlements() -> [TailLedger.Word] {
+        let me = self.configuration.me
+        var words: [TailLedger.Word] = []
+        for (id, record) in self.catalog.records.all where record.silent.contains(where: { $0.member == me }) {
+            guard let group = self.table.wake(id), !group.replica.isParting else { continue }
+            // Until its whole log is known to be the present leader's, this replica may still have entries to cut off.
+            guard group.replica.leader != nil, group.replica.isOfLeader(through: group.replica.lastIndex) else {
+                continue
+            }
+            if self.hasCounted(id, by: record) { words.append(.settled(id, me)) }
+        }
+        return words
     }
 
     /// The ledger calls a loss exact once its former primary has settled, so every node whose clients had a part in it must
@@ -119,9 +153,13 @@ package final class TailKeeper: CorePart {
     private func hasCounted(_ group: GroupID, by record: GroupRecord) -> Bool {
         guard self.catalog.takesFacts else { return true }
         let earliest = record.silent.map(\.term).min() ?? 0
-        let unsettled = self.reports.kept.filter {
-            $0.group == group
-                && record.history.successor(lacking: $0.first.index, of: $0.first.term)?.term ?? earliest >= earliest
+        let unsettled = self.reports.kept.filter { tail in
+            guard tail.group == group else { return false }
+            // A tail whose successor the catalog does not know yet may belong to this loss too.
+            guard let successor = record.history.successor(lacking: tail.first.index, of: tail.first.term) else {
+                return true
+            }
+            return successor.term >= earliest
         }
         return self.differencesFromLedger.isEmpty
             && unsettled.allSatisfy { $0.isCounted(by: self.catalog.tails, self.hasEnded) }
@@ -155,7 +193,8 @@ package final class TailKeeper: CorePart {
     }
 
     private var differencesFromLedger: [TailLedger.Word] {
-        let (ledger, me) = (self.catalog.tails, self.configuration.me.node)
+        let ledger = self.catalog.tails
+        let me = self.configuration.me.node
         var words: [TailLedger.Word] = []
         for item in ledger.items where !item.isDropped {
             for name in Set(item.files.map(\.name)).sorted() {
@@ -180,7 +219,9 @@ package final class TailKeeper: CorePart {
 
     private func hasEnded(_ node: NodeID, _ run: Run) -> Bool {
         if node == self.configuration.me.node { return run != self.configuration.run }
-        return self.roster.peers.first { $0.member.node == node }.map { $0.run > run } ?? true
+        // A node that has left the cluster will never report.
+        guard let peer = self.roster.peers.first(where: { $0.member.node == node }) else { return true }
+        return peer.run > run
     }
 
     /// How many reports this node still owes the catalog, judged by its own copy of the catalog.
@@ -227,8 +268,11 @@ package final class TailKeeper: CorePart {
         let ledger = self.catalog.tails
         guard !item.isSkippedCommand else { return CommandList.commands(of: entries) }
         return CommandList.commands(of: entries).filter { _, command in
-            ledger.end(of: command.run, from: command.origin, into: item.group).map { command.sequence <= $0.answered }
-                ?? item.concerns(command.origin)
+            // Commands after the last answered one were sent again by their origin, and a replay would repeat them.
+            guard let end = ledger.end(of: command.run, from: command.origin, into: item.group) else {
+                return item.concerns(command.origin)
+            }
+            return command.sequence <= end.answered
         }
     }
 
@@ -268,6 +312,7 @@ package final class TailKeeper: CorePart {
     ///
     /// - Parameter applied: the stream's last command that the next leader has, or nil if it lacks even the session.
     func endStream(of group: Entrance, applied: UInt64?, before term: Term) {
+        // A stream whose session was never opened has sent no command, so there is nothing to end.
         guard applied != nil || group.origin.state == .open else { return }
         let answered = group.origin.firstUnapplied - 1
         let lost = answered - min(answered, applied ?? 0)
@@ -320,6 +365,7 @@ package final class TailKeeper: CorePart {
             guard group.origin.state == .open else { return }
             run = group.origin.run + 1
         }
+        // A session of another run of this node is not this run's to continue.
         guard OriginStream.nodeRun(run) == OriginStream.nodeRun(group.origin.run) else { return }
         // Only the quarantine's files can tell which of the answered commands were lost.
         if group.origin.firstUnapplied > 1 || group.origin.hasSent { self.noteEnd(of: group, isCounted: false) }
@@ -400,6 +446,8 @@ extension TailKeeper {
         guard case .piece(let size, let bytes) = transfer.body else {
             return self.effects.snapshots.append(.lendTail(name: transfer.name, offset: transfer.offset, to: node))
         }
+        // Only the next piece of the file that was asked for is taken, and only within the limit, since the whole file
+        // is held in memory.
         guard let fetch = self.reports.fetch, fetch.name == transfer.name, fetch.source == node, fetch.arrived == nil,
             transfer.offset == fetch.bytes.count, !bytes.isEmpty, size <= Self.maxTailBytes
         else { return }
@@ -436,8 +484,10 @@ extension TailKeeper {
             return
         }
         guard let tail = self.reports.fetch?.arrived, tail.name == name else { return }
+        // The catalog is told of a copy only when it is durable, because the file's first node may then leave.
         guard isDurable else {
-            (self.reports.fetch!.arrived, self.reports.fetch!.askedAt) = (nil, self.now)
+            self.reports.fetch!.arrived = nil
+            self.reports.fetch!.askedAt = self.now
             return
         }
         self.reports.fetch = nil

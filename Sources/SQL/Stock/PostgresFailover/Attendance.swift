@@ -45,12 +45,21 @@ package struct Attendance: Sendable {
 
     package mutating func note(_ sighting: Sighting, of number: Int, now: Instant) {
         var node = self.nodes[number] ?? Node()
+        // The first sighting of a node has no earlier run to compare with, and is no restart.
         if node.sighting.run != 0, node.sighting.run != sighting.run {
             self.restarted = [number] + self.restarted.filter { $0 != number }
         }
         node.sighting = sighting
-        node.absentSince = sighting.isAvailable ? nil : node.absentSince ?? now
-        node.silentSince = sighting.isAvailable || sighting.hasHeartbeats ? nil : node.silentSince ?? now
+        if sighting.isAvailable {
+            node.absentSince = nil
+        } else if node.absentSince == nil {
+            node.absentSince = now
+        }
+        if sighting.isAvailable || sighting.hasHeartbeats {
+            node.silentSince = nil
+        } else if node.silentSince == nil {
+            node.silentSince = now
+        }
         self.nodes[number] = node
     }
 
@@ -60,7 +69,9 @@ package struct Attendance: Sendable {
     /// Whether the given node's process is gone, or `patience` has passed since this node last lacked a majority. Until
     /// then, the other node's silence may be this node's own fault.
     package func hasHadTime(_ number: Int, patience: Nanoseconds, now: Instant) -> Bool {
-        self.nodes[number]?.sighting.isGone == true || self.minorityAt.map { now - $0 >= patience } ?? true
+        if self.nodes[number]?.sighting.isGone == true { return true }
+        guard let minorityAt else { return true }
+        return now - minorityAt >= patience
     }
 
     package func absence(of number: Int, now: Instant) -> Nanoseconds? {
@@ -71,10 +82,13 @@ package struct Attendance: Sendable {
     ///   It is given for a primary that serves.
     package func verdict(on number: Int, patience: Nanoseconds = 0, now: Instant) -> Verdict {
         guard let node = self.nodes[number], let absence = self.absence(of: number, now: now) else { return .available }
+        // Patience can only save a process that may still run. For one that is gone, or was never seen, it would merely
+        // prolong the outage.
         let mayBeAlive = node.sighting.run != 0 && !node.sighting.isGone
         if mayBeAlive, absence < patience { return .available }
         let silence = now - (node.silentSince ?? now)
-        if node.sighting.isConnected, absence < Self.grace.beating, silence < Self.grace.silent { return .available }
+        let isWithinGrace = absence < Self.grace.beating && silence < Self.grace.silent
+        if node.sighting.isConnected, isWithinGrace { return .available }
         return absence < Self.lostAfter ? .absent : .lost
     }
 }

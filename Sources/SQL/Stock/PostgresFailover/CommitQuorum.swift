@@ -17,6 +17,7 @@ package struct CommitQuorum: Codable, Equatable, Sendable {
     /// that has each commit, and leaves too few members to acknowledge another.
     package var witnesses: Int { self.members.count - self.size + 1 }
 
+    /// A size of 0 would acknowledge commits that no copy has, and one above the number of members could never be met.
     var isValid: Bool { self.size >= 1 && self.size <= self.members.count }
 
     package func isMet(by has: (Int) -> Bool) -> Bool { self.members.count(where: has) >= self.size }

@@ -46,12 +46,15 @@ package struct CopyReport: Codable, Equatable, Sendable {
 
     package init() {}
 
+    /// The report without the field that a node of version 8 would drop. Newer nodes must drop it too, or the replicas
+    /// of the record would differ during a rolling upgrade.
     var forVersion8: CopyReport {
         var report = self
         report.exposed = nil
         return report
     }
 
+    /// The report as a node of version 7 reads it, for the same reason.
     package var forVersion7: CopyReport {
         var report = self.forVersion8
         report.abstainsIn = nil

@@ -12,8 +12,14 @@ package struct CrashLoop: Sendable {
     /// Returns false if the copy has failed `maxFailures` times from this position, and is to be cloned instead. The
     /// count then begins anew.
     package mutating func mayFollow(from end: WALPosition) -> Bool {
+        // A copy that has got further since its last attempt is making progress, so its earlier failures do not count.
         if end != self.end { self.failures = 0 }
-        self.end = self.failures < Self.maxFailures ? end : nil
-        return self.end != nil
+        guard self.failures < Self.maxFailures else {
+            // With the position forgotten, the next call resets the count, so the clone gets attempts of its own.
+            self.end = nil
+            return false
+        }
+        self.end = end
+        return true
     }
 }

@@ -30,7 +30,10 @@ package struct DiskBudget: Equatable, Sendable {
     /// The reserve is what the node keeps from all tables, or what PostgreSQL's own WAL needs if that is more.
     package init(_ room: DiskRoom) {
         self.free = room.free
-        self.reserve = max(room.floor(for: .tables), min(max(room.total / 20, 48 << 20), 2 << 30, room.total / 4))
+        let shareOfDisk = max(room.total / 20, 48 << 20)
+        // The reserve for WAL is at most 2 GB, and leaves three quarters of a small disk to the data.
+        let reserveForWAL = min(shareOfDisk, 2 << 30, room.total / 4)
+        self.reserve = max(room.floor(for: .tables), reserveForWAL)
     }
 
     package static let unlimited = DiskBudget(.unlimited)
@@ -39,8 +42,10 @@ package struct DiskBudget: Equatable, Sendable {
     /// not change with every WAL segment.
     package func room(after previous: Room) -> Room {
         let margin = self.reserve / 8
-        if self.free < self.reserve + (previous == .scarce ? margin : 0) { return .scarce }
-        return self.free < 2 * self.reserve + (previous == .ample ? 0 : margin) ? .tight : .ample
+        let scarceBelow = self.reserve + (previous == .scarce ? margin : 0)
+        if self.free < scarceBelow { return .scarce }
+        let tightBelow = 2 * self.reserve + (previous == .ample ? 0 : margin)
+        return self.free < tightBelow ? .tight : .ample
     }
 
     /// Whether less than half of the reserve is free. Even work that needs room in order to free some has to stop then.
@@ -55,7 +60,8 @@ package struct DiskBudget: Equatable, Sendable {
 
     package func roomForClone(of bytes: Int, replacing own: Int) -> RoomForClone {
         let needed = self.neededForClone(of: bytes)
-        return self.free >= needed ? .beside : self.free + own >= needed ? .instead : .none
+        if self.free >= needed { return .beside }
+        return self.free + own >= needed ? .instead : .none
     }
 
     /// The settings that decide how much WAL and how many temporary files there are, cut down to what the disk has.
@@ -74,6 +80,7 @@ package struct DiskBudget: Equatable, Sendable {
             megabytes[name] = min(share, max(wanted, name == "wal_keep_size" ? 0 : Self.leastWALMegabytes))
         }
         if awaitsCopy, settings["wal_keep_size"] == nil { megabytes["wal_keep_size"] = share }
+        // One query's temporary files must not fill the disk. The limit is at least 1 MB, because 0 would forbid them.
         if settings["temp_file_limit"] == nil {
             megabytes["temp_file_limit"] = max(1, Self.roundedMegabytes(self.free - self.reserve / 2))
         }

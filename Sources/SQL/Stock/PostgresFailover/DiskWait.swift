@@ -35,6 +35,8 @@ package struct DiskWait: Sendable {
         self.sampledAt = now
         let isSameWait = !waiters.isDisjoint(with: self.waiters)
         self.waiters = waiters
+        // Bytes count only while the same process goes on waiting. Otherwise other programs' traffic on the device
+        // would stop the clock for a copy that hangs.
         self.transfers = isSameWait ? (self.transfers + [bytes]).suffix(Self.window) : []
         guard bytes >= Self.leastBytes, self.transfers.count >= Self.saturation.samples else { return }
         let average = self.transfers.reduce(0, +) / self.transfers.count
@@ -43,6 +45,8 @@ package struct DiskWait: Sendable {
 
     package func time(at now: Instant) -> Instant {
         let elapsed = now - self.sampledAt
-        return self.timeAtSample + (elapsed - min(elapsed, self.isWaiting ? Self.longestStop : 0))
+        let longestStop = self.isWaiting ? Self.longestStop : 0
+        let stopped = min(elapsed, longestStop)
+        return self.timeAtSample + (elapsed - stopped)
     }
 }

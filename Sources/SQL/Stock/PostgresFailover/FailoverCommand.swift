@@ -48,12 +48,14 @@ extension FailoverRecord {
         switch command {
         case .report(let node, let report): self.take(report, of: node)
         case .create(let specification, let holders, let founder):
+            // A repeated `create` would reset the quorum of a space that already has data.
             guard self.specification == nil else { return false }
             self.specification = specification
             self.holders = holders
             self.primary = founder
             self.quorum = CommitQuorum(members: [founder], size: 1)
         case .alter(let old, let new):
+            // Of two concurrent changes the second is refused, or it would silently undo the first.
             guard self.specification == old else { return false }
             self.specification = new
         case .place(let epoch, let holders):
@@ -75,7 +77,10 @@ extension FailoverRecord {
             guard term == self.term, self.phase != .fencing else { return false }
             self.open(term + 1)
         case .fenced(let term, let node, let end, let awaited, let testimony):
-            guard term == self.term, self.phase == .fencing, end.timeline < Int32.max else { return false }
+            // A report of an earlier term may be outdated, since the copy can have received WAL after it.
+            guard term == self.term, self.phase == .fencing else { return false }
+            // The next term may be this timeline plus one, which must still be a number that a timeline can have.
+            guard end.timeline < Int32.max else { return false }
             self.hear(node, endingAt: end, testimony ?? Testimony(), awaited: awaited, ranksEquals: ranksEquals)
         case .promoted(let term, let ancestors):
             guard term == self.term, self.phase == .promoting else { return false }
@@ -85,6 +90,8 @@ extension FailoverRecord {
         case .lost(let term, let bytes, let surplus):
             guard self.measureLoss(in: term, bytes: bytes, surplus) else { return false }
         case .recover(let term, let node):
+            // The copy must have testified in this term, because a primary is promoted only from the position that it
+            // has reported.
             guard term == self.term, self.phase == .fencing, self.fenced[node] != nil else { return false }
             // The operator has given up what the others had, and no witness vouches for this copy.
             self.acknowledged = nil
@@ -118,6 +125,8 @@ extension FailoverRecord {
         // The new epoch voids any change of the quorum that was planned before the withdrawal. Such a change could
         // still count this node, which is about to delete its copy (rule 11).
         if report.isWithdrawn == true, self.nodes[node]?.isWithdrawn != true { self.epoch += 1 }
+        // Both marks only rise, because reports can arrive out of order. A mark of another term may name WAL that a
+        // failover has since given up.
         if let mark = report.acknowledged, mark.timeline == self.term {
             self.acknowledged = max(mark, self.acknowledged ?? mark)
         }

@@ -17,9 +17,11 @@ package final class FailoverMachine: StateMachine {
     package static func reply(forTerm term: Int) -> [UInt8] { withUnsafeBytes(of: term.littleEndian) { Array($0) } }
 
     package func apply(_ command: UnsafeRawBufferPointer, _ call: inout Call) -> Completion {
+        // A command that cannot be decoded takes no effect. It is in the log, so a trap would stop every replica.
         var command = AdminJSON.decode(FailoverCommand.self, from: String(decoding: command, as: UTF8.self))
         // The entry's version decides what a command does, so that old and new programs compute the same record.
         if call.version >= Feature.sickPostgres.version { self.record.knowsSickness = true }
+        // An older program cannot decode an upgrade, so in an entry of its version no replica may carry one out.
         if case .upgrade = command, call.version < Feature.postgresUpgrades.version { command = nil }
         if case .report(let node, let report) = command, call.version < Feature.ledgerFacts.version {
             command = .report(node: node, report: report.forVersion8)
@@ -52,6 +54,7 @@ package final class FailoverMachine: StateMachine {
 
     package func restore(_ block: UnsafeRawBufferPointer, isLast: Bool) throws {
         self.restoring += block
+        // The record is one JSON document, which can be decoded only when all its blocks have arrived.
         guard isLast else { return }
         guard let record = AdminJSON.decode(FailoverRecord.self, from: String(decoding: self.restoring, as: UTF8.self))
         else { throw Malformed() }

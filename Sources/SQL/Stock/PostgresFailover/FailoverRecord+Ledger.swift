@@ -5,6 +5,7 @@ package import Replication
 extension FailoverRecord {
     package var isStalled: Bool { self.nodes[self.primary]?.isStalled == true }
 
+    /// Whether clients can commit: the primary is present and works, and enough members are present to acknowledge.
     package func isServing(with available: [Int]) -> Bool {
         self.phase == .serving && available.contains(self.primary) && !self.isStalled && !self.isStoppedForUpgrade
             && !self.condition(of: self.primary).isHung
@@ -22,10 +23,13 @@ extension FailoverRecord {
                 path: loss.isUntraceable == true ? nil : quarantine(loss.ended.term))
         }
         var space = SupervisedSpace()
+        // The copies are stopped on purpose during an upgrade, so none counts as recovering from a fault.
         space.recovering = self.isStoppedForUpgrade ? [] : self.holders.filter { !self.isInService($0) }.map(node)
         space.losses = self.losses.map(describe)
+        // A space that has never served has no primary to name, and no outage or failover to report.
         guard let last = self.lastService else { return space }
-        (space.primary, space.term) = (node(last.primary), Self.ledgerTerm(last.term))
+        space.primary = node(last.primary)
+        space.term = Self.ledgerTerm(last.term)
         space.isServing = self.isServing(with: available)
         space.isPlanned = self.successor != nil || self.isStoppedForUpgrade
         if self.condition(of: last.primary).isHung { space.stuckFor = Triage.hangTimeout }
@@ -33,6 +37,7 @@ extension FailoverRecord {
             space.awaited = self.quorum.members.filter { !available.contains($0) }.map(node)
         }
         let isChecked = self.phase == .serving && self.holders.allSatisfy(self.isInService)
+        // A failover is listed only once a later term has served, because only then is it known who took over.
         let endings = (self.endings ?? []).filter { $0.service.term < last.term }
         space.failovers = zip(endings, endings.dropFirst().map(\.service) + [last]).map { ending, next in
             let ended = ending.service
@@ -53,5 +58,6 @@ extension FailoverRecord {
         return space
     }
 
+    /// The ledger's term for a term of PostgreSQL. Number 1 is the first term of era 1.
     package static func ledgerTerm(_ number: Int) -> Term { Term.first(ofEra: 1) - 1 + Term(UInt32(clamping: number)) }
 }

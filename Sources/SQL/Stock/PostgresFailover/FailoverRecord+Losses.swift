@@ -31,9 +31,14 @@ extension FailoverRecord {
         var start: LSN = 0
         return history.compactMap { end in
             defer { start = end.lsn }
-            guard end.timeline >= oldest, end.timeline != self.term else { return nil }
+            // The record has forgotten the forks of older timelines, so their whole WAL would pass for a surplus.
+            guard end.timeline >= oldest else { return nil }
+            // All WAL of the present term came from the primary, which therefore has it.
+            guard end.timeline != self.term else { return nil }
+            // Without a fork, the timeline is no part of the primary's history, and all of it is surplus.
             let fork = max(start, self.fork(of: end.timeline) ?? start)
-            return end.lsn > fork ? WALRange(timeline: end.timeline, start: fork, end: end.lsn) : nil
+            guard end.lsn > fork else { return nil }
+            return WALRange(timeline: end.timeline, start: fork, end: end.lsn)
         }
     }
 
@@ -58,21 +63,30 @@ extension FailoverRecord {
     func hasLostOwnWAL(_ node: Int, endingAt end: WALPosition) -> Bool {
         (self.endings ?? []).contains { ending in
             guard ending.service.primary == node, end.timeline == ending.service.term else { return false }
-            return end.lsn < (self.fork(of: end.timeline) ?? 0) + self.knownSurplus(of: end.timeline, at: node)
+            let fork = self.fork(of: end.timeline) ?? 0
+            let knownEnd = fork + self.knownSurplus(of: end.timeline, at: node)
+            return end.lsn < knownEnd
         }
     }
 
     /// Records how the last term that served has ended. If the successor lacks WAL that a quorum is known to have had,
     /// that is booked as a loss at once (rule 10).
     mutating func noteEnding(successor: Int) {
+        // If no term has served, no client has heard of anything that could be lost.
         guard let service = self.lastService else { return }
+        // Several appointments can follow one term that served. A later one cannot undo the doubt of an earlier one,
+        // after which copies may already have been rewound.
         let isDoubtful = !self.isVouchedFor || self.ending(of: service.term)?.isDoubtful == true
         let earlier = (self.endings ?? []).filter { $0.service != service }.suffix(Self.maxAncestors - 1)
         self.endings = earlier + [Ending(service: service, nextTerm: self.term, isDoubtful: isDoubtful)]
 
         guard let acknowledged, let end = self.fenced[successor], end < acknowledged else { return }
+        // Positions of different timelines can have any order of offsets. The loss is real all the same, so it must not
+        // be booked as 0 bytes.
         let bytes = max(1, acknowledged.lsn - min(acknowledged.lsn, end.lsn))
         self.add(Loss(ended: service, nextTerm: self.term, maxBytes: bytes, bytes: bytes, isUntraceable: true))
+        // The mark is given up with the loss. If it stayed, the next failover would wait for that WAL, and book it
+        // again.
         self.acknowledged = nil
     }
 
@@ -84,14 +98,18 @@ extension FailoverRecord {
         // was already measured has been rewound, so it stays lost.
         let earlier = self.losses.lastIndex { $0.ended == ended }.map { self.losses.remove(at: $0) }
         var loss = Loss(ended: ended, nextTerm: self.term, maxBytes: self.quorum.lag)
+        // Replies are known to have left for WAL beyond the fork, so at least that much is lost.
         if let exposed, exposed.timeline == ended.term, let fork = self.fork(of: ended.term), exposed.lsn > fork {
             loss.minBytes = exposed.lsn - fork
         }
-        if let earlier, earlier.bytes ?? 0 > 0 {
+        let measuredBytes = earlier?.bytes ?? 0
+        if let earlier, measuredBytes > 0 {
             loss.bytes = earlier.bytes
             loss.surplus = earlier.surplus
             loss.isUntraceable = earlier.isUntraceable
         } else if ended.primary == self.primary {
+            // The old primary leads again, so it will never return with a surplus to measure. Only what its own disk
+            // has lost is gone, and no copy has that.
             loss.bytes = loss.minBytes ?? 0
             if loss.minBytes != nil { loss.isUntraceable = true }
         }
@@ -102,23 +120,40 @@ extension FailoverRecord {
     /// several copies report, the one with the most WAL counts.
     mutating func measureLoss(in term: Int, bytes: LSN, _ surplus: Surplus?) -> Bool {
         if let at = self.losses.lastIndex(where: { $0.ended.term == term }) {
-            let known = self.losses[at].bytes
-            let isPrimarysMeasure = known == nil && (surplus == nil || surplus?.node == self.losses[at].ended.primary)
-            if let least = self.losses[at].minBytes, bytes < least {
-                if isPrimarysMeasure { self.losses[at].bytes = least }
-                return isPrimarysMeasure
-            }
-            guard isPrimarysMeasure || surplus?.commits ?? 0 > 0 && bytes > known ?? 0 else { return false }
-            self.losses[at].bytes = bytes
-            self.losses[at].surplus = surplus
-            self.losses[at].isUntraceable = nil
-            return true
+            return self.measureBookedLoss(at: at, bytes: bytes, surplus)
         }
-        guard let surplus, surplus.commits > 0, let ending = self.ending(of: term), ending.isDoubtful else {
-            return false
-        }
+        // No loss is booked for this term. WAL without a client's commit is none.
+        guard let surplus, surplus.commits > 0 else { return false }
+        // Unless the ending is doubtful, the successor had every acknowledged commit. No client has heard of those
+        // beyond the fork then, so booking them would report a loss that never happened.
+        guard let ending = self.ending(of: term), ending.isDoubtful else { return false }
         self.add(
             Loss(ended: ending.service, nextTerm: ending.nextTerm, maxBytes: bytes, bytes: bytes, surplus: surplus))
+        return true
+    }
+
+    /// Applies a copy's measure to the loss at this index of `losses`, and returns whether the loss has changed.
+    private mutating func measureBookedLoss(at: Int, bytes: LSN, _ surplus: Surplus?) -> Bool {
+        let loss = self.losses[at]
+        // The old primary had all WAL of its term, so only its measure can settle an open loss as small or empty. A
+        // report that names no node is the primary's.
+        let isOfPrimary = surplus == nil || surplus?.node == loss.ended.primary
+        let isPrimarysMeasure = loss.bytes == nil && isOfPrimary
+
+        // Clients are known to have heard of more than this copy has, so its measure would understate the loss. If even
+        // the old primary has less, the known minimum is all that can be said.
+        if let least = loss.minBytes, bytes < least {
+            if isPrimarysMeasure { self.losses[at].bytes = least }
+            return isPrimarysMeasure
+        }
+
+        // Any other measure can only widen the loss, and only with clients' commits.
+        let hasCommits = (surplus?.commits ?? 0) > 0
+        let widensLoss = hasCommits && bytes > (loss.bytes ?? 0)
+        guard isPrimarysMeasure || widensLoss else { return false }
+        self.losses[at].bytes = bytes
+        self.losses[at].surplus = surplus
+        self.losses[at].isUntraceable = nil
         return true
     }
 

@@ -18,6 +18,9 @@ extension FailoverRecord {
     /// witness, so a new version that served without all copies might not survive its first fault.
     var awaitsUpgradedCopies: Bool { self.upgrade?.stage == .cloning && !self.holders.allSatisfy(self.isInService) }
 
+    /// The reason why an upgrade cannot begin now, or nil if it can. The new version serves only when all copies have
+    /// been cloned, and any change of the quorum abandons the upgrade. So it begins only while all copies are settled
+    /// and in service.
     package func objection(toUpgradingTo version: Int, available: [Int]) -> String? {
         guard self.upgradeUnderWay == nil else { return "another upgrade or dry run is under way" }
         guard let specification, self.phase == .serving, self.successor == nil else { return "it has no primary" }
@@ -31,6 +34,7 @@ extension FailoverRecord {
     }
 
     mutating func apply(_ command: UpgradeCommand, toUpgrade number: Int) -> Bool {
+        // A step names its upgrade by number, so a late step of an abandoned upgrade does nothing to the next one.
         let current = self.upgradeUnderWay.flatMap { $0.number == number ? $0 : nil }
         switch command {
         case .begin(let version, let isDryRun):
@@ -39,14 +43,20 @@ extension FailoverRecord {
             else { return false }
             self.upgrade = PostgresUpgrade(number: number, from: old, to: version, isDryRun: isDryRun)
         case .checked(let node, let obstacles, let losses):
+            // A repeated report would list the node's obstacles twice, and a late one would set the stage back.
             guard var upgrade = current, upgrade.stage == .checking, !upgrade.checked.contains(node) else {
                 return false
             }
             upgrade.checked.append(node)
             upgrade.obstacles += obstacles.map { "node \(node): \($0)" }
             upgrade.losses += losses
+            // The conversion stops the service, so it begins only when every copy's node has found no obstacle.
             if self.holders.allSatisfy(upgrade.checked.contains) {
-                upgrade.stage = !upgrade.obstacles.isEmpty ? .abandoned : upgrade.dry_run ? .passed : .converting
+                if upgrade.obstacles.isEmpty {
+                    upgrade.stage = upgrade.dry_run ? .passed : .converting
+                } else {
+                    upgrade.stage = .abandoned
+                }
             }
             self.upgrade = upgrade
         case .converted:
@@ -76,6 +86,7 @@ extension FailoverRecord {
     mutating func reviewUpgrade(after command: FailoverCommand) {
         guard let upgrade = self.upgradeUnderWay else { return }
         switch command {
+        // This command lets the new version serve. Clients hear from it from now on, so there is no way back.
         case .count where upgrade.stage == .cloning: self.upgrade?.stage = .done
         case .count: self.abandonUpgrade(because: "the quorum has changed")
         case .alter, .place, .rebuild: self.abandonUpgrade(because: "the space was changed meanwhile")
@@ -93,6 +104,8 @@ extension FailoverRecord {
     /// copies loses nothing.
     private mutating func abandonUpgrade(because cause: String) {
         guard let upgrade else { return }
+        // The primary has stopped or runs the new version, so the old version needs a new term. While fencing, one is
+        // open already.
         if upgrade.stopsService, self.phase != .fencing { self.open(self.term + 1) }
         self.specification?.version = upgrade.from
         self.upgrade?.stage = .abandoned

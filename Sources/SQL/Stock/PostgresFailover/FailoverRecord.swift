@@ -137,20 +137,25 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         if let specification, specification.quorum(of: self.quorum.members) == self.quorum {
             return specification.strategy
         }
-        return self.quorum.lag > 0 ? .primaryBackup : self.quorum.witnesses == 1 ? .inSync : .consensus
+        if self.quorum.lag > 0 { return .primaryBackup }
+        // A single witness suffices exactly if every member must have each commit.
+        return self.quorum.witnesses == 1 ? .inSync : .consensus
     }
 
     /// Whether the node must keep its copy. The primary is named separately, because one that was appointed from
     /// outside the quorum is a member only once it serves.
     package func keeps(_ node: Int) -> Bool {
-        self.holders.contains(node) || self.quorum.members.contains(node)
-            || node == self.primary && self.phase != .fencing
+        let isAppointed = node == self.primary && self.phase != .fencing
+        return self.holders.contains(node) || self.quorum.members.contains(node) || isAppointed
     }
 
     /// Whether a copy whose WAL ends at `end` has nothing that the primary lacks, and so can follow it without a
     /// rewind.
     package func continues(_ end: WALPosition) -> Bool {
-        end.timeline == self.term || self.fork(of: end.timeline).map { end.lsn <= $0 } ?? false
+        if end.timeline == self.term { return true }
+        // A timeline without a known fork is no part of the primary's history.
+        guard let fork = self.fork(of: end.timeline) else { return false }
+        return end.lsn <= fork
     }
 
     package func fork(of timeline: Int) -> LSN? { self.ancestors.first { $0.timeline == timeline }?.lsn }
@@ -227,6 +232,7 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
     /// The nodes that should hold the copies. New copies go to other zones. An existing copy moves only to a less
     /// crowded zone, and not while any holder is away.
     package func placement(of specification: Specification, in surroundings: Surroundings) -> [Int] {
+        // A node without this major version of PostgreSQL could not start a copy.
         let candidates = surroundings.eligible.filter {
             self.holders.contains($0) || self.nodes[$0]?.versions.contains(specification.version) == true
         }
@@ -237,10 +243,19 @@ package struct FailoverRecord: Codable, Equatable, Sendable {
         func rank(_ node: Int) -> PlacementRank {
             let isNew = !self.holders.contains(node)
             let isFull = isNew && surroundings.full.contains(node)
-            let mayReplace = isWhole && !isFull && surroundings.room[node] ?? -1 >= 2 * bytes
+            let hasRoom = (surroundings.room[node] ?? -1) >= 2 * bytes
+            let mayReplace = isWhole && !isFull && hasRoom
+            let claim: PlacementRank.Claim
+            if node == self.primary {
+                claim = .primary
+            } else if isNew && !mayReplace {
+                // Such a node may fill a vacant place, but pushes out no existing copy.
+                claim = .lastResort
+            } else {
+                claim = .ordinary
+            }
             return PlacementRank(
-                claim: node == self.primary ? .primary : isNew && !mayReplace ? .lastResort : .ordinary,
-                isAway: isFull || !surroundings.available.contains(node),
+                claim: claim, isAway: isFull || !surroundings.available.contains(node),
                 crowding: surroundings.zone(of: node).crowding(beside: chosen.map(surroundings.zone)), isNew: isNew)
         }
         while chosen.count < specification.copies, let best = rest.indices.min(by: { rank(rest[$0]) < rank(rest[$1]) })

@@ -37,7 +37,11 @@ package struct GrowthGuard: Sendable {
         var editor = self.requests
         defer { self.requests = editor }
         return try editor.edit(bytes) { kind in
-            kind == "P" || kind == "C" || isRefusing && (kind == "Q" || kind == "B")
+            // Statements are followed from `Parse` to `Close` even while there is room. A `Bind` has only the
+            // statement's name, and may come when the disk has filled up.
+            let namesStatement = kind == "P" || kind == "C"
+            let runsStatement = kind == "Q" || kind == "B"
+            return namesStatement || isRefusing && runsStatement
         } replacement: { kind, body in
             let replacement = self.replacement(for: kind, body)
             if replacement != nil { self.hasRefused = true }
@@ -53,10 +57,15 @@ package struct GrowthGuard: Sendable {
         return try self.replies.edit(bytes) { kind in
             isExpected && kind == "E"
         } replacement: { _, body in
-            body.contains(Self.marker) || hasCancelled && body.contains(Self.cancellation) ? Self.refusal : nil
+            let isOwnFailure = body.contains(Self.marker)
+            // Unless the node has cancelled statements, a cancellation is the client's own, and keeps its error.
+            let isRefusal = isOwnFailure || hasCancelled && body.contains(Self.cancellation)
+            return isRefusal ? Self.refusal : nil
         }
     }
 
+    /// The message to send in place of a `Query` (Q) or `Bind` (B) that adds data, or nil to pass the message on. A
+    /// `Parse` (P) or `Close` (C) only updates `growing`.
     private mutating func replacement(for kind: Unicode.Scalar, _ body: ArraySlice<UInt8>) -> [UInt8]? {
         let first = body.prefix { $0 != 0 }
         let rest = body.dropFirst(first.count + 1)
@@ -66,6 +75,7 @@ package struct GrowthGuard: Sendable {
             return MessageEditor.message("Q", Array(before) + Self.failingStatement)
         case "B": return self.growing.contains(Self.name(rest.prefix { $0 != 0 })) ? Self.failingParse : nil
         case "C" where first.first == UInt8(ascii: "S"): self.growing.remove(Self.name(first.dropFirst()))
+        // A name can be prepared again for another statement, which must not be refused for its predecessor.
         case "P" where StatementEffect(sql: rest, isSingle: true) != .grows: self.growing.remove(Self.name(first))
         case "P" where self.growing.count < Self.maxStatements: self.growing.insert(Self.name(first))
         default: break

@@ -32,11 +32,17 @@ package struct InvisibleWAL: Sendable {
     package mutating func advance(to awaited: ClosedRange<LSN>, reading read: () -> Reading) {
         while true {
             switch read() {
+            // An unreadable record could be a commit, so the stretch ends before it, and later replies wait for all
+            // WAL.
             case .unreadable: return
             case .exhausted: return self.end = max(self.end, awaited.upperBound)
+            // This record ends after the oldest reply's position, so that reply cannot depend on it, but later ones
+            // may. It is not taken: moving `start` past it would make the oldest reply wait for all WAL up to its
+            // position.
             case .record(let end, isVisible: true) where end > awaited.lowerBound:
                 return self.end = max(self.end, awaited.lowerBound)
             case .record(let end, let isVisible):
+                // A reply may depend on a visible record, so the stretch begins anew behind it.
                 if isVisible { self.start = end }
                 self.next = end
                 self.end = end

@@ -22,10 +22,14 @@ package struct LoginGuard: Sendable {
         try self.editor.edit(bytes) { kind in
             kind == "Q" || kind == "P"
         } replacement: { kind, body in
+            // This quick search spares nearly all queries the lexer.
             guard body.mentions(Self.keyword) else { return nil }
+            // In a `Parse` message (P), the statement's name comes before its text, and the number of parameters after
+            // it.
             let text = kind == "P" ? body.drop { $0 != 0 }.dropFirst() : body
             guard let start = Self.refusedStatement(in: text.prefix { $0 != 0 }, isUser) else { return nil }
             let parameterCount: [UInt8] = kind == "P" ? [0, 0] : []
+            // The statements before the refused one are kept, so that they run as they would before any error.
             return MessageEditor.message(kind, Array(body[..<start]) + Self.refusal + parameterCount)
         }
     }
@@ -42,7 +46,10 @@ package struct LoginGuard: Sendable {
                 guard role == nil, words == ["alter", "role"] || words == ["alter", "user"] else { continue }
                 role = lexer.takeName()
             }
+            // With these words, the statement changes a setting or a name, so `nologin` is a value there and no
+            // attribute.
             let setsAttributes = !words.contains { ["set", "reset", "rename", "for"].contains($0) }
+            // Roles that are not those of Kintsugi's users may lose their login, since nothing would undo that.
             if let role, setsAttributes, words.contains("nologin"), isUser(role) { return start }
         }
         return nil

@@ -15,13 +15,16 @@ package struct PostgresSetting: Sendable {
             !name.contains("-"), name.fields(".", keepingEmpty: true).allSatisfy({ $0.utf8.first?.isLetter == true }),
             name.fields(".").count <= 2
         else { throw .refused("--set takes name=value, or name= for the default") }
+        // A name with a dot belongs to an extension, or to `SessionPolicy`.
         guard name.contains(".") || Self.allowed.contains(where: name.hasPrefix) else {
             throw .refused(
                 "'\(name)' cannot be set: recovery depends on it, or it is unknown. See docs/postgres.md#settings")
         }
+        // The value goes into a configuration file, where a line break would begin another setting.
         guard !value.hasControlCharacters, value.utf8.count <= Self.maxValueBytes else {
             throw .refused("the value of '\(name)' must be one line of at most \(Self.maxValueBytes) bytes")
         }
+        // A path could make the server load any file on the node as code.
         guard name != "shared_preload_libraries" || value.fields(",").map(\.trimmed).allSatisfy(Self.isName) else {
             throw .refused("shared_preload_libraries takes the names of installed libraries, without paths")
         }

@@ -77,6 +77,7 @@ package struct Primacy: Sendable {
     /// The standbys that are more than `lag` bytes behind the slowest standby that a commit needs.
     package func stragglers(beyond lag: LSN) -> [Int] {
         let members = self.quorum.members.compactMap { self.flushed[$0] }.sorted(by: >)
+        // The primary is a member too, so a commit needs `size - 1` standbys. While fewer stream, none can be spared.
         guard members.count >= self.quorum.size - 1 else { return [] }
         let needed = members.prefix(self.quorum.size - 1).last ?? self.released
         return self.flushed.filter { $0.value < needed - min(needed, lag) }.keys.sorted()
@@ -98,9 +99,9 @@ package struct Primacy: Sendable {
         guard self.admit(lsn) else { return false }
         // `exposed` must be the end of a record. A flush position can lie within a record only at the end of a page, so
         // such positions are skipped.
-        if lsn > self.exposed?.lsn ?? self.fork, lsn % WALReader.pageBytes != 0, self.quorum.lag > 0,
-            !self.quorumHas(lsn)
-        {
+        let isBeyondExposed = lsn > (self.exposed?.lsn ?? self.fork)
+        let endsRecord = lsn % WALReader.pageBytes != 0
+        if isBeyondExposed, endsRecord, self.quorum.lag > 0, !self.quorumHas(lsn) {
             self.exposed = WALPosition(timeline: self.term, lsn: lsn)
         }
         return true
@@ -108,7 +109,9 @@ package struct Primacy: Sendable {
 
     private mutating func admit(_ lsn: LSN) -> Bool {
         self.demand.now = max(self.demand.now, lsn)
-        guard self.isServing, self.acknowledges(self.quorum, lsn) else { return false }
+        // Until a quorum has a record of this term, a failover could still take back what this copy shows (rule 4).
+        guard self.isServing else { return false }
+        guard self.acknowledges(self.quorum, lsn) else { return false }
         // A failover may find either quorum in the record, so both must have the commit (rule 7).
         if let change, !self.acknowledges(change.quorum, lsn) { return false }
         if lsn > self.released {
@@ -128,26 +131,38 @@ package struct Primacy: Sendable {
     package mutating func next(_ record: FailoverRecord, in surroundings: Surroundings, now: Instant)
         -> FailoverCommand?
     {
+        // A record of another term is not this primary's to change, and one of an older epoch has an outdated quorum.
         guard record.term == self.term, record.epoch >= self.epoch, let specification = record.specification else {
             return nil
         }
-        if record.epoch > self.epoch { (self.quorum, self.epoch, self.change) = (record.quorum, record.epoch, nil) }
+        // A new epoch has either recorded the proposed change or made it void, so only the record's quorum counts now.
+        if record.epoch > self.epoch {
+            self.quorum = record.quorum
+            self.epoch = record.epoch
+            self.change = nil
+        }
         self.isServing = record.phase == .serving
         if now - self.sampledAt >= Self.sampleInterval {
-            self.demand = (self.demand.now, self.demand.now, self.demand.recent)
+            self.demand.old = self.demand.recent
+            self.demand.recent = self.demand.now
             self.sampledAt = now
         }
+        // The proposal may have been lost, so it is repeated until the epoch changes.
         if let change, change.isProposed { return .count(epoch: self.epoch, quorum: change.quorum) }
 
+        // Recording a quorum would let the term serve, and an upgraded primary must first have all its clones.
         guard !record.awaitsUpgradedCopies else { return nil }
         let holders =
             record.isStoppedForUpgrade ? record.holders : record.placement(of: specification, in: surroundings)
         if holders != record.holders, !holders.isEmpty { return .place(epoch: self.epoch, holders: holders) }
+        // An unchanged quorum is still proposed once, because that command is what lets the term serve.
         guard let wanted = self.wantedQuorum(record, in: surroundings), wanted != self.quorum || !self.isServing else {
             self.change = nil
             return nil
         }
         if wanted != self.change?.quorum { self.change = Change(quorum: wanted, mark: self.released) }
+        // Recorded any earlier, the new quorum could lack acknowledged commits, and a failover among its members would
+        // lose them.
         guard let mark = self.change?.mark, wanted.isMet(by: { self.has($0, mark) }) else { return nil }
         self.change?.isProposed = true
         return .count(epoch: self.epoch, quorum: wanted)
@@ -156,36 +171,64 @@ package struct Primacy: Sendable {
     /// The quorum that the space should have now, or nil if too few copies are present for any.
     package func wantedQuorum(_ record: FailoverRecord, in surroundings: Surroundings) -> CommitQuorum? {
         guard let specification = record.specification else { return nil }
-        func keepsUp(_ node: Int) -> Bool {
-            let mark = self.quorum.members.contains(node) ? self.demand.old : self.demand.recent
-            return node == self.me || surroundings.available.contains(node) && self.has(node, mark)
+        let staying = self.stayingMembers(record, specification, in: surroundings)
+        let joining = record.holders.filter { self.keepsUp($0, in: surroundings) && !self.isWithdrawn($0, by: record) }
+        let members = Set([self.me] + staying + joining).sorted()
+
+        func quorum(of members: [Int], metBy isFit: (Int) -> Bool) -> CommitQuorum? {
+            let quorum = specification.quorum(of: members)
+            // With fewer members, a commit would be on fewer copies than the operator has asked for.
+            guard members.count >= specification.needed(of: record.holders.count) else { return nil }
+            // A quorum that cannot be met now would hold up every reply.
+            guard quorum.isMet(by: isFit) else { return nil }
+            return quorum
         }
+
+        // A copy that wants to delete itself leaves only if sound ones suffice (rule 11). Otherwise it stays a member,
+        // and so keeps its data.
+        let remaining = members.filter { !self.isWithdrawn($0, by: record) }
+        let withoutWithdrawn = quorum(of: remaining) { node in
+            self.keepsUp(node, in: surroundings) && record.nodes[node]?.isDamaged != true
+        }
+        if let withoutWithdrawn { return withoutWithdrawn }
+        return quorum(of: members) { self.keepsUp($0, in: surroundings) }
+    }
+
+    /// The members of the recorded quorum that keep their place.
+    private func stayingMembers(
+        _ record: FailoverRecord, _ specification: Specification, in surroundings: Surroundings
+    ) -> [Int] {
         // A copy that is to be removed stays in the quorum until the copies that replace it have joined.
         let isFilling = record.holders.contains {
             !self.quorum.members.contains($0) && surroundings.available.contains($0)
         }
-        let staying = self.quorum.members.filter {
-            (isFilling || record.holders.contains($0)) && (specification.strategy == .consensus || keepsUp($0))
+        return self.quorum.members.filter { node in
+            guard isFilling || record.holders.contains(node) else { return false }
+            // Under `consensus` a majority commits without a slow member. The other strategies wait for every member,
+            // so a slow one has to leave.
+            return specification.strategy == .consensus || self.keepsUp(node, in: surroundings)
         }
-        func isWithdrawn(_ node: Int) -> Bool { node != self.me && record.nodes[node]?.isWithdrawn == true }
-        func isSound(_ node: Int) -> Bool { keepsUp(node) && record.nodes[node]?.isDamaged != true }
-        func quorum(of members: [Int], metBy isFit: (Int) -> Bool) -> CommitQuorum? {
-            let quorum = specification.quorum(of: members)
-            return members.count >= specification.needed(of: record.holders.count) && quorum.isMet(by: isFit)
-                ? quorum : nil
-        }
-        let joining = record.holders.filter { keepsUp($0) && !isWithdrawn($0) }
-        let members = Set([self.me] + staying + joining).sorted()
-        // A copy that wants to delete itself leaves only if sound ones suffice (rule 11).
-        return quorum(of: members.filter { !isWithdrawn($0) }, metBy: isSound) ?? quorum(of: members, metBy: keepsUp)
+    }
+
+    /// Whether the copy is present, and has the WAL that replies have lately waited for. A member is measured against
+    /// an older sample than a newcomer, so that a copy that has just joined does not leave again at once.
+    private func keepsUp(_ node: Int, in surroundings: Surroundings) -> Bool {
+        if node == self.me { return true }
+        let mark = self.quorum.members.contains(node) ? self.demand.old : self.demand.recent
+        return surroundings.available.contains(node) && self.has(node, mark)
+    }
+
+    /// Whether the copy asks to leave the quorum, in order to delete itself. The primary never leaves.
+    private func isWithdrawn(_ node: Int, by record: FailoverRecord) -> Bool {
+        node != self.me && record.nodes[node]?.isWithdrawn == true
     }
 
     /// Advances `acknowledged` to `end` if the quorum has it. The position must also have been released, because a
     /// change of the quorum carries over only what was released (rule 7).
     private mutating func noteAcknowledged(_ end: LSN) {
-        guard self.isServing, end <= self.released, end > self.acknowledged?.lsn ?? 0,
-            self.quorumHas(end), self.change?.quorum.isMet(by: { self.has($0, end) }) ?? true
-        else { return }
+        guard self.isServing, end <= self.released else { return }
+        guard end > (self.acknowledged?.lsn ?? 0), self.quorumHas(end) else { return }
+        if let change, !change.quorum.isMet(by: { self.has($0, end) }) { return }
         self.acknowledged = WALPosition(timeline: self.term, lsn: end)
     }
 
@@ -194,6 +237,9 @@ package struct Primacy: Sendable {
     }
 
     private func has(_ node: Int, _ lsn: LSN) -> Bool {
-        node == self.me || self.flushed[node].map { $0 >= lsn } ?? false
+        // Every position that is asked about is one that the primary has flushed.
+        if node == self.me { return true }
+        guard let flushed = self.flushed[node] else { return false }
+        return flushed >= lsn
     }
 }

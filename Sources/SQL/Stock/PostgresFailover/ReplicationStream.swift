@@ -32,18 +32,23 @@ package struct ReplicationStream: Sendable {
     /// Whether the standby has all WAL that the primary had when it connected. That includes whatever an earlier run of
     /// the standby has acknowledged.
     package var hasCaughtUp: Bool {
+        // A position on an earlier timeline may name WAL that the primary does not have, so it proves nothing.
         guard self.isOnTimeline, let status, let firstEnd else { return false }
         return status.flushed >= firstEnd
     }
 
     package var keepsUp: Bool {
         guard self.isOnTimeline, let status else { return false }
-        return self.latestEnd.map { $0 - min($0, status.flushed) < Self.maxLag } ?? self.hasCaughtUp
+        // A primary that has sent no WAL yet is idle, and its end is still the one from the connection's start.
+        guard let latestEnd else { return self.hasCaughtUp }
+        let lag = latestEnd - min(latestEnd, status.flushed)
+        return lag < Self.maxLag
     }
 
     /// What the standby's node sends while the standby waits for its disk: the last status again, with the time 0. Nil if no
     /// message can be put in now.
     package var diskNotice: [UInt8]? {
+        // Bytes that were put into the middle of a message, or before streaming has begun, would break the protocol.
         guard let status, self.isStreaming, self.fromStandby.isBetweenMessages else { return nil }
         let fields = [status.flushed, status.flushed, status.replayed, 0]
         let bytes = fields.flatMap { field in withUnsafeBytes(of: field.bigEndian) { Array($0) } }
@@ -59,6 +64,7 @@ package struct ReplicationStream: Sendable {
             if kind == "Q" {
                 self.isIdentifying = body.starts(with: "IDENTIFY_SYSTEM".utf8)
                 self.isOnTimeline = body.suffix(self.ownTimeline.count).elementsEqual(self.ownTimeline)
+                // A new command may ask for another timeline, to which the last status does not apply.
                 self.status = nil
                 if body.starts(with: "START_REPLICATION".utf8) { self.requests += 1 }
             }
@@ -75,6 +81,7 @@ package struct ReplicationStream: Sendable {
     package mutating func primarySent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
         var scanner = self.fromPrimary
         try scanner.scan(bytes) { kind, body in
+            // The third column of the answer to `IDENTIFY_SYSTEM` is where the primary's WAL ends.
             if kind == "D", self.isIdentifying, self.firstEnd == nil {
                 self.firstEnd = body.columns.dropFirst(2).first.flatMap { LSN(postgres: $0) }
             }

@@ -14,6 +14,7 @@ package struct ReplyQueue: Sendable {
         var isUnderWay = false
 
         mutating func ask(for last: Ticket) -> Bool {
+            // With two questions under way, an answer to the first would be taken for the tickets of the second.
             guard !self.isUnderWay, self.covers < last else { return false }
             self.covers = last
             self.isUnderWay = true
@@ -58,6 +59,7 @@ package struct ReplyQueue: Sendable {
     package mutating func asksForTerm() -> Bool { self.term.ask(for: self.last) }
 
     package mutating func primaryFlushed(_ lsn: LSN) {
+        // An answer to no question says nothing about the replies that are held.
         guard self.position.isUnderWay else { return }
         self.position.isUnderWay = false
         var batch = Batch(after: self.batches.last?.through ?? self.released, through: self.position.covers, lsn: lsn)
@@ -91,8 +93,10 @@ package struct ReplyQueue: Sendable {
     ///   behind a blocked one, because `Primacy` judges from those positions which standbys keep up.
     package mutating func release(where mayPass: (LSN) -> Bool) {
         var isBlocked = false
+        // A reply whose term is not confirmed must wait, because a deposed primary could return an old value (rule 6).
         for batch in self.batches where max(batch.after, self.released) < self.confirmed {
             if !mayPass(batch.lsn) { isBlocked = true }
+            // Tickets leave in order, so a batch behind a blocked one stays, even if the quorum has its WAL.
             guard !isBlocked else { continue }
             self.released = min(batch.through, self.confirmed)
             self.releasedAt = batch.lsn

@@ -32,6 +32,7 @@ package struct SessionPolicy: Equatable, Sendable {
     }
 
     private static func duration(_ text: String) -> Nanoseconds? {
+        // The number is read as 32 bits, so that its conversion to nanoseconds cannot overflow.
         let milliseconds = text.removing(suffix: "ms").flatMap { UInt32($0) }.map {
             Nanoseconds.milliseconds(UInt64($0))
         }

@@ -11,6 +11,7 @@ package enum SettingChange: Equatable, Sendable {
         while let token = lexer.next() {
             guard case .word(let verb, _) = token else { continue }
             if let change = SettingChange(verb, before: lexer) { changes.append(change) }
+            // The rest of the statement is skipped, so that the `SET` of an `UPDATE` is not taken for a statement.
             while case .word? = lexer.next() {}
         }
         return changes
@@ -20,12 +21,14 @@ package enum SettingChange: Equatable, Sendable {
         guard ["set", "reset", "discard"].contains(verb) else { return nil }
         var lexer = rest
         var name = lexer.takeName()
+        // `SET SESSION name` is the same as `SET name`.
         if name == "session" { name = lexer.takeName() }
         switch (verb, name) {
         case ("reset", "all"), ("discard", "all"): self = .resetAll
         case ("reset", _): self = .reset(name: name)
         case ("set", _):
             let word = lexer.takeName()
+            // This leaves out `SET LOCAL name`, which ends with its transaction, and forms such as `SET TIME ZONE`.
             guard word == "to" || word.isEmpty && lexer.rest.popFirst() == UInt8(ascii: "=") else { return nil }
             let value = lexer.takeName(quote: UInt8(ascii: "'"))
             self = value == "default" ? .reset(name: name) : .set(name: name, value: value)

@@ -27,12 +27,14 @@ extension Specification {
     ///   - limits: from the `DiskBudget`.
     ///   - follower: the node, if its server follows a primary.
     package func serverSettings(database: String, limits: [String: String], follower: Int?) -> [String: String] {
+        // Later sources win: the operator's settings override the defaults, and the disk's limits override both.
         var all = self.defaults(database: database).merging(self.settings) { $1 }.merging(limits) { $1 }
         if self.decodes == true { all["wal_level"] = "logical" }
         guard self.syncsSlots, let follower else {
             all[Self.slotLimit] = nil
             return all
         }
+        // PostgreSQL copies failover slots to a standby only if it has all three of these settings.
         all["primary_slot_name"] = Self.nodeSlotPrefix + "\(follower)"
         all["hot_standby_feedback"] = "on"
         all["sync_replication_slots"] = "on"

@@ -50,6 +50,8 @@ package struct Specification: Codable, Equatable, Sendable {
 
     /// The fewest copies with which a space of `copies` copies still commits.
     package func needed(of copies: Int) -> Int {
+        // Under `consensus`, `minCopies` can only raise the majority. With fewer, two disjoint sets of copies could
+        // each commit.
         self.strategy == .consensus ? max(self.minCopies ?? 0, copies / 2 + 1) : self.minCopies ?? (copies + 1) / 2
     }
 
@@ -74,10 +76,12 @@ package struct Specification: Codable, Equatable, Sendable {
         changed.extensions = Set(self.extensions + (change.extensions ?? []))
             .subtracting(change.droppedExtensions ?? []).sorted()
         changed.allowsRoles = change.allowsRoles ?? self.allowsRoles
+        // `false` is stored as nil, so that switching decoding off gives the same specification as never having had it.
         if let decodes = change.decodes { changed.decodes = decodes ? true : nil }
         if let locale = change.locale { changed.locale = try Self.languageTag(of: locale) }
         // Before version 10, `plainLocale` was a name for the default, so an existing space accepts it as no change.
         if self.version != 0, self.locale == nil, changed.locale == Self.plainLocale { changed.locale = nil }
+        // Version 0 is a space that is being created. In any other, the indexes are sorted by the present locale.
         guard self.version == 0 || changed.locale == self.locale else {
             throw .refused("the locale is fixed when a space is created: create another, and import this one")
         }
@@ -89,7 +93,9 @@ package struct Specification: Codable, Equatable, Sendable {
             let setting = try PostgresSetting(text)
             changed.settings[setting.name] = setting.value
         }
+        // Each copy reports the version that it has in effect, which shows who has yet to reload or restart.
         if changed.settings != self.settings || changed.decodes != self.decodes { changed.settingsVersion += 1 }
+        // Only a number that this change asks for is checked, so a space whose cluster has shrunk can still be altered.
         guard change.copies ?? nodes <= nodes else {
             throw .refused("\(changed.copies) copies need as many nodes, and there are \(nodes): add one first")
         }

@@ -12,6 +12,8 @@ package struct Stagnation<Value: Equatable & Sendable>: Sendable {
     /// Returns for how long the value has been the same.
     package mutating func note(_ value: Value, now: Instant) -> Nanoseconds {
         if let last, last.value == value {
+            // One step counts for at most a second. Otherwise a node that wakes from a freeze would find every value
+            // stagnant, and take a healthy server for hung.
             self.length += min(now - last.seenAt, Self.longestStep)
         } else {
             self.length = 0

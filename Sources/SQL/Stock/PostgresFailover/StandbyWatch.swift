@@ -70,6 +70,8 @@ package struct StandbyWatch: Sendable {
     ) -> Verdict {
         let standstill = self.replay.note(progress.replayed, now: now)
         if standstill == 0 { self.requestsAtLastRecord = progress.requests }
+        // A standby that keeps asking for WAL and replays none is being refused. Both limits are needed, since an idle
+        // standby also replays nothing, and a burst of requests may be over in a moment.
         if standstill >= Self.futileFor, progress.requests - self.requestsAtLastRecord >= Self.futileRequests {
             return .stalled
         }
@@ -77,13 +79,25 @@ package struct StandbyWatch: Sendable {
         let silence = self.life.note(signs, now: now)
         if silence >= Self.silenceTimeout { return .hung }
 
+        // Only WAL that is flushed and not replayed is a backlog. Without the reset, an idle standby would count as
+        // stuck.
         if progress.flushed <= progress.replayed { self.backlog = Stagnation() }
         let wait = self.backlog.note(progress.replayed, now: now)
-        if wait < .seconds(1) { self.activity = Stagnation() }
-        let idleness = wait < .seconds(1) ? 0 : activity().map { self.activity.note($0, now: now) } ?? 0
+
+        // The replaying process is watched only once the replay has stood still for a second.
+        var idleness: Nanoseconds = 0
+        if wait < .seconds(1) {
+            self.activity = Stagnation()
+        } else if let activity = activity() {
+            idleness = self.activity.note(activity, now: now)
+        }
+
+        // The flushed WAL may end within a record, which cannot be replayed until its rest arrives. That is no fault.
         guard wait >= Triage.hangTimeout, hasWholeRecord() else {
             return silence >= Triage.hangTimeout ? .stuck : .advancing
         }
-        return idleness >= Triage.hangTimeout || wait >= Self.recordTimeout ? .hung : .stuck
+        // A process that works on a long record gets more time, because a restart would only begin that record again.
+        let isHung = idleness >= Triage.hangTimeout || wait >= Self.recordTimeout
+        return isHung ? .hung : .stuck
     }
 }

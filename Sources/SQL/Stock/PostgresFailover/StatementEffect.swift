@@ -22,6 +22,7 @@ package enum StatementEffect: Comparable, Sendable {
         self = .frees
         while self != .grows, let token = lexer.next() {
             guard case .word(let first, _) = token else { continue }
+            // These three can wrap a statement that writes, so their further words have to be read.
             let isObvious = isSingle && !["with", "copy", "explain"].contains(first)
             let writes = !isObvious && Self.writes(after: first, &lexer)
             self = max(self, writes ? .grows : Self.byKeyword[first] ?? .unknown)
@@ -43,10 +44,13 @@ package enum StatementEffect: Comparable, Sendable {
     private static func writes(after first: String, _ lexer: inout KeywordLexer) -> Bool {
         var previous = first
         while case .word(let word, let depth)? = lexer.next() {
+            // `FOR UPDATE` and `FOR NO KEY UPDATE` only lock rows.
             let isLock = ["for", "key"].contains(previous)
             switch (first, word) {
             case ("with", "into"), ("explain", "into"), ("explain", "create"): return true
             case ("with", "update") where !isLock, ("explain", "update") where !isLock: return true
+            // Within parentheses, `FROM` belongs to a query whose rows are copied out, as in `COPY (SELECT … FROM t)
+            // TO`.
             case ("copy", "from") where depth == 0, ("select", "into") where depth == 0: return true
             default: previous = word
             }
@@ -138,6 +142,7 @@ struct KeywordLexer {
     private mutating func skipDollarQuote() {
         let dollar = UInt8(ascii: "$")
         let tag = self.rest.prefix { Self.beginsWord($0) || $0.isDigit }
+        // A dollar sign that is followed by a digit is a parameter, such as `$1`, and begins no string.
         guard tag.first?.isDigit != true, self.rest.dropFirst(tag.count).first == dollar else { return }
         self.rest.removeFirst(tag.count + 1)
         self.skip(through: [dollar] + tag + [dollar])

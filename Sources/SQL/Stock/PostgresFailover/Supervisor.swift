@@ -104,30 +104,55 @@ package struct Supervisor: Sendable {
         // Only a space that has never served may begin empty. In any other, a missing copy is cloned.
         case .missing where record.primary == self.me && record.lastService == nil:
             return needs.roomForClone == .beside ? .initialize : .awaitRoom
+        // A clone needs a primary to copy from. Until there is one, an unusable copy goes on trying to start, since it
+        // may be needed as a witness.
         case .missing, .stalled, .ofOtherVersion: return record.hasPrimary ? rebuild() : .wait
         case .unusable: return record.hasPrimary ? rebuild() : .start
         case .stopped: return .start
         case .replaying:
-            guard let acknowledged, record.prefersAnother(to: self.me, endingAt: acknowledged),
-                record.successor.flatMap({ record.fenced[$0] }) != nil
-                    || self.replay.note(record.term, now: now) >= Self.replayGrace
-            else { return .wait }
-            let testimony = self.witness.testify(record, acknowledged, isContinuous: true, in: surroundings, now: now)
-            return testimony.map { .propose($0) } ?? .wait
+            return self.testifyBeforeReplayEnds(record, acknowledged: acknowledged, in: surroundings, now: now)
+        // The record names another primary, or none, so this server must not go on as one.
         case .primary: return .kill
         case .fenced(let end, let isContinuous) where record.phase == .fencing:
             let testimony = self.witness.testify(record, end, isContinuous: isContinuous, in: surroundings, now: now)
             return testimony.map { .propose($0) } ?? .wait
         case .fenced(let end, _):
+            // Until the new primary is promoted, the record lacks the fork that decides between following and a rewind.
             guard record.hasPrimary else { return .wait }
             return self.join(record, from: end, needs.roomForClone) ?? rebuild()
         case .following:
+            // A restart or a clone takes this copy away, while a new term or a handover may need it.
             guard record.phase == .serving, record.successor == nil else { return .wait }
+            // A clone of a damaged or hung primary would be no repair.
             if needs.repair, record.isInService(record.primary) { return rebuild() }
             return needs.restart && self.mayRestart(record, surroundings) ? .shutDown : .wait
         }
     }
 
+    /// The step of a copy that is still replaying. Such a copy normally waits, because it does not know where its WAL
+    /// ends. It may testify with its acknowledged position instead, so that a slow replay does not hold up a failover
+    /// (decision 0069).
+    private mutating func testifyBeforeReplayEnds(
+        _ record: FailoverRecord, acknowledged: WALPosition?, in surroundings: Surroundings, now: Instant
+    ) -> SupervisorStep {
+        // Without this position, the copy cannot bound the commits that count on it.
+        guard let acknowledged else { return .wait }
+        // Another witness must have all those commits and win the choice. This copy could not be promoted before it has
+        // replayed, and would have to give up the term.
+        guard record.prefersAnother(to: self.me, endingAt: acknowledged) else { return .wait }
+
+        // In a planned handover the old primary has sent all its WAL to the successor, so this copy cannot have more.
+        // After a crash it may, and so gets `replayGrace` to find out.
+        let hasSuccessorTestified = record.successor.map { record.fenced[$0] != nil } ?? false
+        if !hasSuccessorTestified {
+            let waited = self.replay.note(record.term, now: now)
+            guard waited >= Self.replayGrace else { return .wait }
+        }
+        let testimony = self.witness.testify(record, acknowledged, isContinuous: true, in: surroundings, now: now)
+        return testimony.map { .propose($0) } ?? .wait
+    }
+
+    /// The step of the node that the record has appointed.
     private func lead(
         _ record: FailoverRecord, _ copy: CopyState, _ needs: Needs, _ surroundings: Surroundings
     ) -> SupervisorStep {
@@ -143,22 +168,32 @@ package struct Supervisor: Sendable {
         guard record.phase == .serving else { return .lead }
         let restarts = needs.restart && self.mayRestart(record, surroundings)
         let best = record.successors(in: surroundings).first
+        // An unhealthy disk is a reason to hand over only if the successor's is better.
         let findsSoundDisk = needs.soundDisk && best.map { !record.condition(of: $0).isSick } == true
-        guard restarts || needs.repair || needs.relief || findsSoundDisk || !record.holders.contains(self.me),
-            let successor = best ?? (restarts ? self.me : nil)
-        else { return .lead }
+        let isRemoved = !record.holders.contains(self.me)
+        let wantsHandover = restarts || needs.repair || needs.relief || findsSoundDisk || isRemoved
+        guard wantsHandover else { return .lead }
+        // Without a standby to take over, only a restart is worth stopping for. The primary then succeeds itself.
+        guard best != nil || restarts else { return .lead }
+        let successor = best ?? self.me
         return .propose(.handOver(term: record.term, successor: successor))
     }
 
     /// The step by which a fenced copy joins the new primary, or nil if the copy has to be cloned.
     private func join(_ record: FailoverRecord, from end: WALPosition, _ room: RoomForClone) -> SupervisorStep? {
+        // Such a copy's pages may have changes that no WAL explains, which a rewind would not undo.
         if record.hasLostOwnWAL(self.me, endingAt: end) { return nil }
         if record.continues(end) {
+            // The record waits for this former primary to say what was lost. It has nothing beyond the fork, so it
+            // reports 0 bytes before it follows.
             let isAwaited = record.awaitsMeasure(of: end.timeline, by: self.me)
             return isAwaited ? .propose(.lost(term: end.timeline, bytes: 0)) : .follow(from: end)
         }
+        // A rewind needs the point where the histories part.
+        guard record.fork(of: end.timeline) != nil else { return nil }
         // A rewind fetches the primary's WAL, and needs room as well.
-        return record.fork(of: end.timeline) == nil || room == .none ? nil : .rewind(from: end)
+        guard room != .none else { return nil }
+        return .rewind(from: end)
     }
 
     /// The step towards a fresh clone. The old data stays until the new is whole, unless only one of them fits. In that
@@ -171,10 +206,11 @@ package struct Supervisor: Sendable {
         case .beside: return .clone
         case .none: return .awaitRoom
         case .instead:
-            let isDispensable =
-                record.phase == .serving && record.nodes[self.me]?.isWithdrawn == true
-                && !record.quorum.members.contains(self.me) && record.isInService(record.primary)
+            let hasLeftQuorum = record.nodes[self.me]?.isWithdrawn == true && !record.quorum.members.contains(self.me)
+            let othersServe =
+                record.phase == .serving && record.isInService(record.primary)
                 && record.quorum.isMet { record.isInService($0) && surroundings.available.contains($0) }
+            let isDispensable = hasLeftQuorum && othersServe
             return isDispensable || copy == .missing ? .delete : .withdraw
         }
     }
@@ -185,7 +221,9 @@ package struct Supervisor: Sendable {
         record.holders.filter { $0 != self.me && $0 != record.primary && surroundings.available.contains($0) }
             .allSatisfy {
                 let isDone = record.nodes[$0]?.settingsVersion == record.specification?.settingsVersion
-                return record.isInService($0) && (isDone || $0 > self.me && self.me != record.primary)
+                // Standbys restart in the order of their numbers.
+                let isLaterInLine = $0 > self.me && self.me != record.primary
+                return record.isInService($0) && (isDone || isLaterInLine)
             }
     }
 }

@@ -45,6 +45,7 @@ package struct Triage: Sendable {
         if mayDiagnose, record.condition(of: self.me) != self.condition {
             return .diagnose(node: self.me, condition: self.condition)
         }
+        // An upgrade waits for every copy, so an absent one would keep the space stopped for as long as it stays away.
         if let upgrade = record.upgradeUnderWay, record.keeps(self.me),
             let absent = record.holders.first(where: { !surroundings.available.contains($0) })
         {
@@ -61,10 +62,13 @@ package struct Triage: Sendable {
             let isReplaceable = record.phase == .serving ? !successors.isEmpty : hasOthers
             return isReplaceable ? .depose(term: record.term) : nil
         }
-        guard self.hasLastingScarcity, mayDiagnose, record.phase == .serving, record.successor == nil,
-            record.hasRoomForCommits(on: successors), let successor = successors.first,
-            record.condition(of: successor).room == .ample
-        else { return nil }
+        // Before version 8, the record does not show how much room the standbys have.
+        guard self.hasLastingScarcity, mayDiagnose else { return nil }
+        guard record.phase == .serving, record.successor == nil else { return nil }
+        // A handover ends sessions, and gains nothing if commits would still need a copy whose disk is full.
+        guard record.hasRoomForCommits(on: successors) else { return nil }
+        // A successor with little room would soon have to hand over in its turn.
+        guard let successor = successors.first, record.condition(of: successor).room == .ample else { return nil }
         return .handOver(term: record.term, successor: successor)
     }
 }

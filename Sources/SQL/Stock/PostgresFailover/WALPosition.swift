@@ -11,6 +11,8 @@ package struct WALPosition: Codable, Comparable, Sendable {
         self.lsn = lsn
     }
 
+    // The timeline decides first. An old primary may have a longer WAL that was never acknowledged, and it must not
+    // beat the commits of a later term.
     package static func < (a: Self, b: Self) -> Bool { (a.timeline, a.lsn) < (b.timeline, b.lsn) }
 }
 
@@ -18,6 +20,7 @@ extension LSN {
     /// From PostgreSQL's notation, such as `1/A0B8`.
     package init?(postgres text: some StringProtocol) {
         let halves = text.split(separator: "/").map { UInt32($0, radix: 16) }
+        // The text comes from outside. Anything but two hexadecimal halves of 32 bits is refused.
         guard halves.count == 2, let high = halves[0], let low = halves[1] else { return nil }
         self = LSN(high) << 32 | LSN(low)
     }

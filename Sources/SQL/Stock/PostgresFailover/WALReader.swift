@@ -135,8 +135,11 @@ package struct WALReader {
         var raw: [UInt8] = []
         try self.read(Header.bytes, at: &position) { raw += $0 }
         let header = Header(raw: raw)
+        // Each record names the start of the one before it. Stale bytes that look like a record fail this test.
         let isLinked = self.previousStart.map { $0 == header.previous } ?? (header.previous < start)
-        guard isLinked, (Header.bytes...Self.maxRecordBytes).contains(header.length) else { throw .stop(.invalid) }
+        guard isLinked else { throw .stop(.invalid) }
+        // The checksum is not verified yet, so the length may be any number.
+        guard (Header.bytes...Self.maxRecordBytes).contains(header.length) else { throw .stop(.invalid) }
 
         var checksum: UInt32 = 0
         var body: [UInt8] = []
@@ -144,8 +147,10 @@ package struct WALReader {
             checksum = CRC32C.of(bytes, seed: checksum)
             body += bytes.prefix(header.bytesOfInterest - body.count)
         }
+        // A torn or damaged record must not count, or the copy would claim WAL that it cannot replay.
         guard CRC32C.of(raw[..<Header.checksumOffset], seed: checksum) == header.checksum else { throw .stop(.invalid) }
 
+        // Records begin at multiples of 8 bytes. After a switch of segments, the rest of the segment is unused.
         let alignment = header.switchesSegment ? self.segmentBytes : 8
         self.end = (position + alignment - 1) / alignment * alignment
         self.previousStart = start
@@ -153,6 +158,8 @@ package struct WALReader {
         self.isVisible = InvisibleWAL.isVisible(manager: header.resourceManager, info: header.info)
         self.record = WALRecord(
             manager: header.resourceManager, info: header.info, transaction: header.transaction, body: body)
+        // The node's own probes commit too. They are left out of `commits`, or they would pass for clients' lost
+        // writes.
         if header.isMessage, body.dropLast().reversed().starts(with: Self.probePrefix.utf8.reversed()) {
             self.probes.insert(header.transaction)
         }
@@ -169,6 +176,7 @@ package struct WALReader {
             let continuesRecord = position == address
             if continuesRecord { position += self.headerBytes(ofPage: address) }
             let length = min(remaining, address + Self.pageBytes - position)
+            // Bytes beyond the limit may not be flushed or complete, so they are not read.
             guard position + length <= self.limit else { throw .stop(.incomplete) }
             let page = try self.page(at: address)
             if continuesRecord { try Self.expectContinuation(on: page, at: address) }

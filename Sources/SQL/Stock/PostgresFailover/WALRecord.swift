@@ -60,6 +60,7 @@ package enum WALRecord: Equatable, Sendable {
             let ending = try Self.ending(of: transaction, hasDetails: info & Operation.hasDetails != 0, &reader)
             return Operation.commits.contains(operation) ? .commit(ending) : .abort(ending)
         }
+        // Bytes that end too early make a record of no known kind, and never a trap.
         self = record ?? .other
     }
 
@@ -71,6 +72,7 @@ package enum WALRecord: Equatable, Sendable {
     /// - Parameter reader: at the number of the record's only page.
     private static func insertedRows(_ reader: inout ByteReader) throws -> Int {
         _ = try reader.take(4)
+        // If the end of a long record was not kept, its number of rows is unknown, and it counts as one.
         guard let length = try Self.mainDataLength(&reader), length <= reader.remaining else { return 1 }
         _ = try reader.take(reader.remaining - length + 2)
         return Int(try reader.read(UInt16.self))
@@ -105,6 +107,7 @@ package enum WALRecord: Equatable, Sendable {
             let isCompressed: UInt8 = 0x1c
             _ = try reader.take(4)
             let image = try reader.read(UInt8.self)
+            // The header of a compressed page image with a hole has two further bytes, for the hole's length.
             if image & hasHole != 0, image & isCompressed != 0 { _ = try reader.take(2) }
         }
         return try Self.file(&reader)
@@ -118,6 +121,7 @@ package enum WALRecord: Equatable, Sendable {
 
     private static func ending(of transaction: UInt32, hasDetails: Bool, _ reader: inout ByteReader) throws -> Ending {
         let microseconds = try reader.read(UInt64.self)
+        // The time comes from a file and may be any number, so the arithmetic wraps instead of trapping.
         let time = WallTime(nanoseconds: (microseconds &+ Self.epoch * 1_000_000) &* 1000)
         var ending = Ending(time: time, transactions: [transaction])
         // A record that was cut short still tells its time.

@@ -58,6 +58,7 @@ struct Witness: Sendable {
     mutating func testify(
         _ record: FailoverRecord, _ end: WALPosition, isContinuous: Bool, in surroundings: Surroundings, now: Instant
     ) -> FailoverCommand? {
+        // A statement of an earlier term is dropped, so that each failover measures its waits from its own beginning.
         var statement =
             self.statement.flatMap { $0.term == record.term ? $0 : nil }
             ?? Statement(term: record.term, began: now, end: end, testimony: Testimony(), sentAt: now)
@@ -66,7 +67,10 @@ struct Witness: Sendable {
         let isHeard = self.hasTestified(end, in: record)
         let hasGivenUp = statement.testimony.recovering.contains { !recovering.contains($0) }
         defer { self.statement = statement }
-        guard !isHeard || hasGivenUp || now - statement.sentAt >= Self.courtesy else { return nil }
+        // The choice is made only when a testimony arrives. So a copy that was heard testifies again when it stops
+        // waiting for another, and once a second, or the choice would go on waiting for copies that never report.
+        let isRepetitionDue = now - statement.sentAt >= Self.courtesy
+        guard !isHeard || hasGivenUp || isRepetitionDue else { return nil }
         statement.end = end
         statement.testimony = testimony
         statement.sentAt = now
@@ -84,6 +88,7 @@ struct Witness: Sendable {
         }
     }
 
+    /// The other copies for which the choice should still wait, because they may yet report more WAL.
     private func recovering(
         _ record: FailoverRecord, _ statement: inout Statement, _ surroundings: Surroundings, _ now: Instant
     ) -> [Int] {
@@ -91,6 +96,7 @@ struct Witness: Sendable {
         guard record.lastService != nil, now - statement.began < Self.longestWait else { return [] }
         let isStartingUp = now - (self.startedAt ?? now) < Self.startUp
         return Set(record.holders + record.quorum.members).sorted().filter { node in
+            // A copy that abstains has said that it will not report in this term.
             guard node != self.me, record.nodes[node]?.abstainsIn != record.term else { return false }
             guard surroundings.available.contains(node) else {
                 // After a power cut all copies have restarted, and the nodes return at different moments. One that is
