@@ -19,6 +19,8 @@ extension ArchiveCodable {
         self = try bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             let value = try Self(&reader)
+            // Bytes that are left over mean damage or another format, and ignoring them would restore a part as the
+            // whole.
             guard reader.remaining == 0 else { throw MalformedBytes("it goes on after its end") }
             return value
         }
@@ -33,6 +35,7 @@ extension Array: ArchiveCodable where Element: ArchiveCodable {
 
     package init(_ reader: inout ByteReader) throws(MalformedBytes) {
         self = []
+        // No room is reserved by the count, because a damaged one could ask for gigabytes.
         for _ in 0..<(try reader.read(UInt32.self)) { self.append(try Element(&reader)) }
     }
 }

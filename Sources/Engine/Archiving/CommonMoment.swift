@@ -89,6 +89,7 @@ struct PendingMoments: Sendable {
                 guard let position = self.moments[at][chain.source.stream]?.position else { continue }
                 if position.index <= chain.tip.index { reached[chain.source.stream] = position }
             }
+            // A moment that one of the streams has not reached cannot be restored for all of them together.
             guard awaited.allSatisfy({ reached[$0.source.stream] != nil }) else { continue }
             self.moments.removeFirst(at + 1)
             return reached

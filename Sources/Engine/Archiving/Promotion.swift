@@ -24,6 +24,7 @@ package struct Promotion: Sendable {
     package init() {}
 
     package mutating func listed(latest: UInt64) {
+        // Only a listing after the marker is sure to have every batch that the old site has called archived.
         if self.hasMarker {
             self.step = .recover(through: latest)
         } else if let first {

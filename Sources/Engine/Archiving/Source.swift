@@ -74,6 +74,7 @@ package struct Source: Equatable, Sendable, ArchiveCodable {
         self.space = try reader.text()
         let kind = try reader.read(UInt8.self)
         self.kind = SpaceKind(rawValue: kind & ~Self.hasSkips)
+        // Zero is the catalog. An unknown kind would be taken for the catalog too, if it were not refused.
         guard kind == 0 || self.kind != nil else {
             throw MalformedBytes("a kind of space that a later release has added")
         }

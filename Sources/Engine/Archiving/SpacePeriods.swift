@@ -51,6 +51,7 @@ package struct SpacePeriods: Equatable, Sendable {
             guard let first = bases[chain.source.stream]?.filter({ $0.starts(chain) }).map(\.time).min() else {
                 return nil
             }
+            // A base may be newer than the chain's end, until the next batch arrives. Such a range would trap.
             return first <= chain.until ? first...chain.until : nil
         }
         let source = chains[chains.count - 1].source

@@ -147,6 +147,7 @@ package struct Uploader: Sendable {
 
     /// Takes a node's answer. The first one for a stream only opens its chain, which begins at the answer's end.
     package mutating func take(_ stretch: Stretch, at now: WallTime) {
+        // The stream may be gone. Or its last stretch still waits for chunks, and this one would overtake it.
         guard let source = self.sources[stretch.stream], self.waiting[stretch.stream] == nil else { return }
         guard let tip = self.tip(of: stretch.stream) else { return self.open(source, with: stretch, now) }
         // A stretch that begins elsewhere may belong to another history, or would leave a gap or an overlap.
@@ -269,6 +270,7 @@ package struct Uploader: Sendable {
     package mutating func forgetChains(endedBefore horizon: WallTime) {
         var surplus = self.index.chains.count - self.places.count - Self.maxClosedChains
         self.index.chains.removeAll { chain in
+            // An open chain is never forgotten, because its stream's next stretch continues it.
             guard chain.state != .open, surplus > 0 || chain.until < horizon else { return false }
             surplus -= 1
             return true
@@ -307,6 +309,7 @@ package struct Uploader: Sendable {
         self.nextNumber = batch.number + 1
         self.stretches = []
         self.bytes = 0
+        // Only a stored index tells a successor where the chains end, so `archived` waits for a batch that has one.
         guard let index = batch.index else { return }
         self.archived = index
         self.indexed = (batch.number, now)
@@ -326,6 +329,7 @@ extension Uploader {
     package static func firstContested(among numbers: [UInt64]) -> UInt64? {
         guard let latest = numbers.last else { return nil }
         for (number, next) in zip(numbers, numbers.dropFirst()) where number == next {
+            // Two uploaders are never further apart than `overlap`, so an older duplicate has been overtaken by both.
             if latest - number <= Self.overlap { return number }
         }
         return nil

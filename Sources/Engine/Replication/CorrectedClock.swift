@@ -17,9 +17,12 @@ package struct CorrectedClock: Equatable, Sendable {
 
         /// What the clock shows at an entry's time.
         package func time(at entryTime: WallTime) -> WallTime {
+            // The correction says nothing about earlier entries, and the unsigned subtraction below would trap for
+            // them.
             guard entryTime > self.entryTime else { return min(entryTime, self.time) }
             let elapsed = entryTime.nanoseconds - self.entryTime.nanoseconds
             let lead = self.entryTime.nanoseconds - self.time.nanoseconds
+            // The clock gains until it has caught up with the entries' time, and never passes it.
             let gained = min(lead, elapsed / 9)
             return WallTime(nanoseconds: self.time.nanoseconds + elapsed + gained)
         }
@@ -30,6 +33,7 @@ package struct CorrectedClock: Equatable, Sendable {
             let elapsed = time.nanoseconds - self.time.nanoseconds
             let lead = self.entryTime.nanoseconds - self.time.nanoseconds
             let leadLeft = lead - min(lead, elapsed / 10)
+            // A time that stands for "never" must not overflow.
             return WallTime(nanoseconds: time.nanoseconds + min(leadLeft, .max - time.nanoseconds))
         }
     }
@@ -67,6 +71,7 @@ package struct CorrectedClock: Equatable, Sendable {
 
     /// An old report says nothing about today's clocks.
     package func hasRecentStepBack(at entryTime: WallTime) -> Bool {
+        // Zero means that no step back was reported.
         guard self.steppedBackAt.nanoseconds > 0 else { return false }
         let age = max(entryTime, self.steppedBackAt).nanoseconds - self.steppedBackAt.nanoseconds
         return age < Self.lifeOfStepBack

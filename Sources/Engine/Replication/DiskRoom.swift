@@ -26,6 +26,7 @@ package struct DiskRoom: Equatable, Sendable {
     /// - Parameter takenByLog: what the log has grown by already. It counts for up to half of the margin. Otherwise a
     ///   bucket could stay full when it is empty, as the log keeps its files.
     package init(free: Int, total: Int, wantedMargin: Int, takenByLog: Int = 0) {
+        // The limits keep the arithmetic with these sizes from overflowing.
         self.free = min(max(0, free), Self.largestDisk)
         self.total = min(max(0, total), Self.largestDisk)
         let whole = min(wantedMargin, self.total / 8)
@@ -54,6 +55,7 @@ package struct DiskRoom: Equatable, Sendable {
 
     /// So little is left for this use that its ordinary writes are refused, or are about to be.
     package func isShort(for use: Use) -> Bool {
+        // The log is left out, because it may use the disk to its end.
         use != .log && self.available(for: use) < min(Self.ordinaryWrite, self.margin / 8)
     }
 }

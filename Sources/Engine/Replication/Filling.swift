@@ -159,6 +159,7 @@ extension Replica {
 
     /// At most one message a turn. O(holes of a stretch); O(holes) where nothing is known of many.
     mutating func considerFilling(now: Instant, into effects: inout Effects) {
+        // A filled hole is an entry to write, and a sick disk has already left as many waiting as memory may hold.
         guard self.hasRoomInMemory else { return self.filling.pause(now: now) }
         let members = self.connectedMembers
         if let last = self.log.holes.last, self.filling.stretch > last.index { self.filling.restart() }
@@ -218,6 +219,8 @@ extension Replica {
         for entry in wanted.prefix(Message.maxWantedEntries) where entry.index > 0 {
             switch self.answer(entry, last) {
             case .entry(let entry):
+                // One message carries a bounded size, but always one entry, so that a large entry is not held back for
+                // ever.
                 guard answers.isEmpty || bytes < self.configuration.maxAppendBytes else { continue }
                 bytes += entry.payload.count
                 last = (entry.index, entry.previousHash)
@@ -260,12 +263,15 @@ extension Replica {
     mutating func receiveEntries(
         _ message: Message, _ answers: [Message.EntryAnswer], now: Instant, into effects: inout Effects
     ) {
+        // The answer may be late, and others may have filled every hole meanwhile.
         guard !self.log.isWhole else { return }
         self.filling.answered(message.from)
         var denied: [LogIndex] = []
         for answer in answers.prefix(Message.maxWantedEntries) {
             switch answer {
             case .entry(let entry):
+                // Only the very entry that was lost may fill a hole. The sender's log may have another one at that
+                // index.
                 guard self.isMissing(entry) else { continue }
                 self.filling.wasGiven(by: message.from)
                 self.fill(entry, into: &effects)

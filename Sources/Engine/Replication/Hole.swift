@@ -31,6 +31,7 @@ public struct Hole: Sendable, Hashable {
     /// too (log matching), where the hash is not known.
     public func matches(_ entry: Entry) -> Bool {
         guard entry.index == self.index else { return false }
+        // The hash is preferred, because it also proves the entry's contents and all that came before it.
         if let hash { return entry.hash == hash }
         return self.term == entry.term
     }

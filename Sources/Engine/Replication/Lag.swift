@@ -54,6 +54,7 @@ struct Lag {
     /// Until when the entries from `index` on may stay with the leader, so that more are sent together. Nil if they go now.
     /// A rest takes at most a quarter of each limit of `max`, and at most `longestRest`.
     func restsUntil(_ index: LogIndex, _ max: MaxLag) -> Instant? {
+        // The sums need the mark of the entry before `index`. Without it the lag is unknown, so the entries go now.
         guard index > self.first, index - self.first < UInt64(self.marks.count), let last = self.marks.last else {
             return nil
         }
@@ -72,6 +73,7 @@ struct Lag {
 
     /// How far the leader may commit while a member has only the entries up to `index`. O(log entries).
     func reach(from index: LogIndex, _ max: MaxLag) -> LogIndex {
+        // Without a mark at `index` the member's lag cannot be measured, so nothing beyond what it has is committed.
         guard index >= self.first, index - self.first < UInt64(self.marks.count) else { return index }
         let at = Int(index - self.first)
         let has = self.marks[at]

@@ -25,6 +25,8 @@ package struct LeasePromise: Sendable {
     /// - Returns: false if this replica gives no promises.
     mutating func give(in term: Term, stamp: UInt64, now: Instant) -> Bool {
         guard self.length > 0 else { return false }
+        // Requests can arrive out of order. The highest stamp is kept, so that an old release cannot cancel this
+        // promise.
         let earlierStamp = self.given.flatMap { $0.term == term ? $0.stamp : nil }
         self.given = (term, max(stamp, earlierStamp ?? 0), now + self.length)
         return true

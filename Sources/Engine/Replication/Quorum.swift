@@ -4,6 +4,7 @@ package enum Quorum {
     /// any (dissertation, section 4.3).
     package static func decides(_ membership: Membership, _ has: (MemberID) -> Bool) -> Bool {
         Self.isMajority(membership.voters, has)
+            // During a change both sets have to agree, or a majority of the old and one of the new could decide apart.
             && (membership.outgoing.isEmpty || Self.isMajority(membership.outgoing, has))
     }
 

@@ -25,6 +25,7 @@ package struct ReadLease: Sendable {
 
     /// True if a request is to go out now: at most two in the length of a lease.
     mutating func beginRenewal(in term: Term, now: Instant) -> Bool {
+        // A request with the stamp of a released one would be void, and its grants would be ignored.
         guard self.length > 0, now > self.releasedAt else { return false }
         if let latestRequest, now < latestRequest.at + self.length / 2 { return false }
         self.latestRequest = (term, now)
@@ -33,6 +34,8 @@ package struct ReadLease: Sendable {
     }
 
     mutating func granted(by member: MemberID, requestedAt: Instant, now: Instant) {
+        // A late grant for a released request is backed by no promise any more. A stamp from the future was never sent
+        // from here, and would make the lease last too long.
         guard requestedAt > self.releasedAt, requestedAt <= now else { return }
         if let at = self.grants.firstIndex(where: { $0.member == member }) {
             self.grants[at].requestedAt = max(self.grants[at].requestedAt, requestedAt)

@@ -65,6 +65,8 @@ extension Replica {
     package mutating func sendBacklog(to member: MemberID, atMost limit: Int, now: Instant, into effects: inout Effects)
         -> Int
     {
+        // The backlog was noted earlier, and the role, the peer or the log may have changed since. Entries at or before
+        // the log's base are gone, and cannot be sent.
         guard self.role == .leader, !self.isRecovering, let at = self.peers.firstIndex(where: { $0.member == member }),
             self.peers[at].state == .replicate, self.peers[at].next > self.log.baseIndex, self.maySendEntries(to: at)
         else { return 0 }
@@ -173,6 +175,7 @@ extension Replica {
             self.peers[at].state = .replicate
             self.peers[at].isProbing = false
         }
+        // Replies can arrive out of order, and an old one must not take back what the peer is known to have.
         if index > self.peers[at].match {
             self.peers[at].match = index
             self.advanceCommit()

@@ -41,6 +41,7 @@ extension Replica {
     public mutating func configure(_ appointment: Appointment, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
         let knownVersion = self.appointment?.version ?? 0
+        // Copies of the record can arrive late or twice, and an old one would bring back a former primary or set.
         guard appointment.version > knownVersion else { return }
         if self.strategy.fateOfTail == .replaced, appointment.strategy.fateOfTail == .quarantined {
             // What was committed by the strategy before is never taken back.
@@ -66,6 +67,7 @@ extension Replica {
     /// Adopts the term that the catalog has given out, and leads it or follows its primary. A replica that abstains does so
     /// at the first `flush` after its abstention.
     mutating func heedAppointment(now: Instant, into effects: inout Effects) {
+        // A replica never goes back to an earlier term, whose primary has been replaced.
         guard let appointment, !self.isAbstaining, appointment.term >= self.term else { return }
         let isMine = appointment.primary == self.configuration.me
         // An appointment from before this copy's floor was meant for a copy that has been deleted:

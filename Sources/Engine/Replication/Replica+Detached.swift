@@ -19,6 +19,7 @@
 extension Replica {
     /// Whether a follower's sick disk has left so many entries waiting in memory that it should let go of its journal.
     public var mayDetach: Bool {
+        // A leader or a candidate needs its journal, and a healthy disk gives no reason to let go of it.
         guard !self.isDetached, self.fitness != .fit, self.role == .follower || self.role == .learner else {
             return false
         }
@@ -44,6 +45,7 @@ extension Replica {
     /// `attach` needs those. O(entries that go).
     public mutating func forget(through index: LogIndex) {
         defer { self.checkInvariants() }
+        // An attached log is shortened only by a snapshot, which stands in for the entries that go.
         guard self.isDetached, index > self.log.baseIndex else { return }
         self.drop(through: index)
     }

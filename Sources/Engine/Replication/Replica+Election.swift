@@ -59,6 +59,8 @@ extension Replica {
     /// 1. The disks of A, B and C are copied in turn while the nodes run, and later restored. No node can tell that from a power cut.
     /// 2. A and B would elect B, and discard the committed entries that only C's copy has.
     package mutating func awaitAllVoters(until end: Instant) {
+        // A replica that has never had a term has no earlier log to lose, and one that knows a leader needs no
+        // election.
         if self.term > 0, self.leader == nil { self.needsAllUntil = end }
     }
 
@@ -123,6 +125,7 @@ extension Replica {
     // MARK: Standing
 
     mutating func beginCandidacy(now: Instant, into effects: inout Effects) {
+        // The timer is armed again, so that the replica stands later if the obstacle has gone by then.
         guard self.mayStand, !self.abstains else { return self.armElection(now: now) }
         guard now >= self.standsNotBefore else {
             self.electionDeadline = self.standsNotBefore + self.random.below(self.electionTimeout)
@@ -204,6 +207,7 @@ extension Replica {
     mutating func receivePreVote(
         _ message: Message, _ candidacy: Message.Candidacy, now: Instant, into effects: inout Effects
     ) -> Bool {
+        // A replica that would not vote promises no vote, and where the catalog appoints there are no elections.
         guard !self.abstains, self.strategy.authority == .vote else { return false }
         if self.role == .leader {
             self.showLeadership(to: message.from)
@@ -290,6 +294,7 @@ extension Replica {
             }
             return
         }
+        // A late grant for an earlier attempt must not count towards this one.
         guard self.role == .preCandidate, message.term == self.term + 1 else { return }
         if !self.granted.contains(message.from) { self.granted.append(message.from) }
         self.considerPreElected(now: now, into: &effects)
@@ -300,7 +305,9 @@ extension Replica {
             if !self.abstains { self.becomeFollower(of: nil, term: message.term, now: now, into: &effects) }
             return
         }
+        // A vote counts only in the term in which it was given. Otherwise one term could have two leaders.
         guard granted, self.role == .candidate, message.term == self.term else { return }
+        // A reply can come twice, and each voter counts once.
         if !self.granted.contains(message.from) { self.granted.append(message.from) }
         self.considerElected(now: now, into: &effects)
     }

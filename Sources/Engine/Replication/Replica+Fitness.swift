@@ -35,6 +35,8 @@ extension Replica {
     /// needs no write.
     public mutating func fit(_ fitness: Fitness, now: Instant, into effects: inout Effects) {
         defer { self.checkInvariants() }
+        // A detached replica has no journal to write to, so a disk that has recovered does not make it fit before
+        // `attach`.
         guard fitness != self.fitness, !self.isDetached else { return }
         self.fitness = fitness
         if fitness == .follows, self.role == .candidate || self.role == .preCandidate {
@@ -109,6 +111,8 @@ extension Replica {
     /// send would never ask for that.
     mutating func acknowledgeReceived(into effects: inout Effects) {
         guard let received = self.receivedUpTo else { return }
+        // What was received in an earlier term may have been replaced since, and must not be acknowledged to a new
+        // leader.
         guard received.term == self.term, let leader = self.leader, self.role != .leader else {
             self.receivedUpTo = nil
             return

@@ -74,6 +74,7 @@ extension Replica {
             return .notLeader
         }
         guard !self.isRecovering else { return .recovering }
+        // Without these limits, a leader that cannot commit or take a snapshot would fill its memory with proposals.
         guard self.uncommitted < self.configuration.maxUncommittedBytes, self.hasRoom(for: kind) else { return .full }
         self.beginWaiting(now: now)
         let index = self.appendOwn(kind, payload: payload, writes: writes, wall: wall, into: &effects)
@@ -263,6 +264,8 @@ extension Replica {
     mutating func receiveTimeoutNow(_ message: Message, now: Instant, into effects: inout Effects) {
         // Such a candidacy skips the pre-vote and overrides the voters' trust, so only the present leader may ask for it.
         guard message.term == self.term, message.from == self.leader else { return }
+        // The replica has to be able to win and to lead: it votes, knows who else does, and trusts and can write its
+        // disk.
         guard self.isVoter, !self.isAbstaining, self.fitness == .fit, !self.isMembershipHidden,
             self.strategy.authority == .vote
         else { return }

@@ -72,10 +72,12 @@ extension Replica {
         case .request:
             self.leaseRequest = (message.from, message.term, stamp)
         case .grant:
+            // A grant for an earlier term is no promise to this one.
             guard self.role == .leader, message.term == self.term else { return }
             self.lease.granted(by: message.from, requestedAt: Instant(nanoseconds: stamp), now: now)
         case .release:
             self.promise.cancel(in: message.term, through: stamp)
+            // A request that was released within this turn must not be granted afterwards.
             if let request = self.leaseRequest, request.stamp <= stamp { self.leaseRequest = nil }
         }
     }
@@ -110,6 +112,7 @@ extension Replica {
 
     mutating func resumeAfterPromise(now: Instant, into effects: inout Effects) {
         guard self.awaitsPromise, now >= self.promise.end else { return }
+        // A vote that was withheld in an earlier term is void, and sending it now would give it in the present one.
         if let vote = self.withheldVote.take(), vote.term == self.term {
             self.sendVote(to: vote.candidate, now: now, into: &effects)
         }

@@ -11,6 +11,8 @@ extension Replica {
         defer { self.checkInvariants() }
         guard self.role == .leader, self.transfer == nil, self.strategy.authority == .vote else { return .notLeader }
         guard !self.isRecovering else { return .recovering }
+        // Until a new leader has committed in its term, it does not know whether the last change is committed. Nothing
+        // is added after a seal (`Replica+Seal`).
         guard self.hasCommittedInTerm, !self.isSealed else { return .notLeader }
         let current = self.memberships[self.memberships.count - 1]
         // Majorities are only sure to overlap from one membership to the next, so the last change has to be complete.
@@ -19,6 +21,7 @@ extension Replica {
         }
         var next = Membership(voters: voters, learners: learners.filter { !voters.contains($0) })
         if next.voters != current.membership.voters { next.outgoing = current.membership.voters }
+        // The version never goes back, also when the change comes from no register.
         next.registerVersion = max(current.membership.registerVersion, registerVersion)
         return .accepted(self.appendOwn(.membership, payload: next.encoded(), wall: wall, into: &effects))
     }

@@ -18,9 +18,12 @@ extension Replica {
     }
 
     mutating func receiveReadIndex(_ message: Message, _ ticket: UInt64, into effects: inout Effects) {
+        // The limit bounds the memory that followers' reads take while no round ends. The refusal lets the asker try
+        // again.
         guard self.role == .leader, self.readsWaiting.count < 4096 else {
             return effects.sendNow.append(self.message(to: message.from, .readIndexReply(ticket: ticket, index: nil)))
         }
+        // As with its own reads, a recovering leader drops the request, and the follower asks again.
         guard !self.isRecovering else { return }
         self.readsWaiting.append(WaitingRead(ticket: ticket, from: message.from, index: 0))
     }
@@ -41,6 +44,7 @@ extension Replica {
     }
 
     mutating func considerRound(into effects: inout Effects) {
+        // Where the catalog appoints, a majority proves nothing, because the next primary needs no votes.
         guard !self.readsOfRound.isEmpty, self.strategy.authority == .vote else { return }
         let me = self.configuration.me
         let peers = self.peers

@@ -27,6 +27,7 @@ extension Replica {
         let lowestLimit = self.logShare.isUsedUp ? min(limit, self.logShare.bytes) : limit
         // Counting the uncommitted bytes visits their entries, so it is done only for a log that has reached a limit.
         guard bytes >= lowestLimit else { return limit }
+        // A halted state waits for a later entry, and no snapshot can make room for that one.
         if self.isHalted { return 2 * limit }
         let uncommittedBytes = self.log.memoryBytes(after: self.commitIndex)
         let isOnlyShareUsedUp = bytes < limit

@@ -33,6 +33,8 @@ extension Replica {
         _ version: UInt64, registerVersion: UInt64, wall: WallTime, into effects: inout Effects
     ) -> Bool {
         defer { self.checkInvariants() }
+        // The seal names the members and ends the log. So it waits while a handover, a recovery, an earlier seal or a
+        // change of the voters may still change either.
         guard self.role == .leader, self.hasCommittedInTerm, self.transfer == nil, !self.isRecovering, !self.isSealed,
             self.strategy.authority == .catalog || !self.isMembershipChanging
         else { return false }

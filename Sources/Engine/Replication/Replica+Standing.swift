@@ -122,6 +122,7 @@ extension Replica {
     mutating func hear(_ standing: Standing, into effects: inout Effects) {
         // The reply is no vote. It only confirms that the standing has arrived.
         effects.sendNow.append(self.message(to: standing.member, .voteReply(granted: true)))
+        // A late standing from an earlier term must not replace the member's newer one.
         guard !self.standings.contains(where: { $0.member == standing.member && $0.term > standing.term }) else {
             return
         }
@@ -199,6 +200,7 @@ extension Replica {
     /// - Returns: whether they were cut off.
     public mutating func part(after index: LogIndex, now: Instant, into effects: inout Effects) -> Bool {
         defer { self.checkInvariants() }
+        // Only the tail that was put aside may go, and nothing that is agreed is ever cut off.
         guard let parting, self.isParting, parting.after == index, self.role != .leader, index >= self.agreed,
             index < self.lastIndex
         else { return false }

@@ -14,6 +14,7 @@ final class ChecksumQueue: Sendable {
     /// A file that is waiting already starts its wait again.
     func add(_ node: Node, at now: Nanoseconds) {
         self.waiting.withLock { waiting in
+            // A file that is waiting takes no new place, and has to start its wait again even when the queue is full.
             guard waiting.count < Self.maxFiles || waiting[node.id] != nil else { return }
             waiting[node.id] = (node, now + Self.quietTime)
         }

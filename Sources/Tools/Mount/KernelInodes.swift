@@ -154,6 +154,7 @@ struct KernelInodes {
     ) {
         for id in self.ids(of: node) { self.inodes[id]?.refusedAt = nil }
         let contest = staysWhole ? 0 : name.flatMap { self.contests[$0.place] } ?? 0
+        // A contested name has to lead to an inode without kept names, so that a repeated call is not refused again.
         if now < contest, let id = self.current(of: node), let inode = self.inodes[id],
             !inode.keptNames.isEmpty || now < inode.unlinkingUntil
         {
@@ -187,6 +188,7 @@ struct KernelInodes {
     mutating func forget(_ id: UInt64, lookups: UInt64) {
         guard let inode = self.inodes[id] else { return }
         self.inodes[id]?.lookups -= min(lookups, inode.lookups)
+        // The kernel can use the inode until it has forgotten every lookup that gave it.
         guard lookups >= inode.lookups else { return }
         for name in inode.names { self.remove(name, from: id) }
         self.inodes[id] = nil
@@ -195,6 +197,7 @@ struct KernelInodes {
 
     private mutating func add(_ name: Name, to id: UInt64) {
         if let at = self.inodes[id]?.names.firstIndex(where: name.isSame) {
+            // A reply that may not be kept does not make the kernel drop a name that it keeps already.
             if name.isKept { self.inodes[id]?.names[at].isKept = true }
         } else {
             self.inodes[id]?.names.append(name)
@@ -296,6 +299,7 @@ struct KernelInodes {
     /// The kernel gets no last byte while a program could be writing that very byte.
     mutating func noteWrongSize(of id: UInt64, isShort: Bool) {
         guard let inode = self.inodes[id] else { return }
+        // A wrong size stays wrong. A later growth must not make it look as if one more byte could correct it.
         if case .wrong = inode.size { return }
         let canGrow = isShort && inode.pageWriters == 0
         self.inodes[id]?.size = canGrow ? .short(end: inode.size.end) : .wrong(firstRefusal: nil)
@@ -304,6 +308,7 @@ struct KernelInodes {
 
     /// - Parameter size: the file's, which may have changed meanwhile.
     mutating func noteExtended(_ id: UInt64, to length: UInt64, of size: UInt64) {
+        // The size may have changed again while the last byte was on its way, and that byte then corrects nothing.
         guard self.inodes[id]?.size.end?.offset == length - 1 else { return }
         self.inodes[id]?.size = .right
         if length != size { self.noteWrongSize(of: id, isShort: length < size) }
@@ -336,6 +341,7 @@ struct KernelInodes {
     mutating func contest(_ name: Name, at now: Nanoseconds) { self.contest(name.place, at: now) }
 
     private mutating func contest(_ place: Place, at now: Nanoseconds) {
+        // Contests that have ended go first. Only if that makes no room are the running ones forgotten.
         if self.contests.count >= Self.maxContests { self.contests = self.contests.filter { now < $0.value } }
         if self.contests.count >= Self.maxContests { self.contests = [:] }
         self.contests[place] = now + Self.contestLength

@@ -82,6 +82,7 @@ final class LeaseKeeper: Sendable {
     /// - Returns: false if a lock is lost, or there is none to keep.
     private func resume(_ lease: UInt64, unlessDoneSince resumptions: Int) throws(PosixError) -> Bool {
         try self.resuming.withLock { () throws(PosixError) in
+            // Another thread has resumed the lease since this request was sent, so the request is just repeated.
             guard self.state.withLock({ $0.resumptions }) == resumptions else { return true }
             let known = self.lease
             guard known.mayResume(lease) else { return false }
@@ -111,6 +112,7 @@ final class LeaseKeeper: Sendable {
     /// Begins a lease if there is none, and once more if it turns out to have ended.
     func withLease<Value>(_ body: (UInt64) throws(PosixError) -> Value) throws(PosixError) -> Value {
         self.state.withLock { $0.idleTicks = 0 }
+        // After a lost lock no new lease begins, or a program would write on as if it still had that lock.
         for _ in 0..<3 where !self.lease.hasLostLocks {
             if self.lease.number == nil { try self.beginLease() }
             guard let number = self.lease.number else { continue }
@@ -150,6 +152,7 @@ final class LeaseKeeper: Sendable {
             self.state.withLock { $0.files.opened(Hold(Space.number(of: file), serial: serial), under: lease) }
             return file
         } catch {
+            // The open may have taken effect, and a hold that nobody knows of would keep the file after its deletion.
             if error.isUncertain, claim == nil, let inode {
                 self.leave(.holds([Hold(inode, serial: serial)], lease: lease))
             }
@@ -186,6 +189,7 @@ final class LeaseKeeper: Sendable {
 
     /// - Returns: the file as it was at the grant; nil if another lock is in the way.
     func lock(_ wanted: FileLock, on address: InodeAddress) throws(PosixError) -> FileDescription? {
+        // A leftover unlock that was sent later would take away the lock that is granted now.
         try self.clearLeftovers()
         return try self.withLease { lease throws(PosixError) -> FileDescription? in
             try self.keepLocks(of: lease)
@@ -207,6 +211,7 @@ final class LeaseKeeper: Sendable {
                 throw error
             }
             guard case .written(let file) = reply else { return nil }
+            // The lease has ended while the grant was on its way, so the grant is void.
             guard self.record(lock, on: address.inode) else { throw Self.ended }
             return file
         }
@@ -214,16 +219,19 @@ final class LeaseKeeper: Sendable {
 
     /// Succeeds too if the lock was lost.
     func unlock(_ range: FileLock, on inode: UInt64) throws(PosixError) {
+        // A commit whose outcome is unknown is settled first, so that it cannot land after its lock is gone.
         try self.clearLeftovers()
         try self.sendUnlock(range, on: inode)
     }
 
     private func sendUnlock(_ range: FileLock, on inode: UInt64) throws(PosixError) {
         let lease = self.lease
+        // An owner that has no lock here needs no request.
         guard let number = lease.number, lease.owners(of: inode).contains(range.owner) else { return }
         var lock = range
         lock.lease = number
         do throws(PosixError) { try self.send(.lock(inode: inode, lock), under: number) } catch {
+            // If the lease or the file is gone, the lock is gone with it.
             guard error == Self.ended || error.code == ESTALE else { throw error }
         }
         self.record(lock, on: inode)
@@ -249,6 +257,7 @@ final class LeaseKeeper: Sendable {
                         if error != Self.ended { throw error }
                     }
                 }
+                // A leftover is removed only after it has been cleared, so a failure leaves it for the next attempt.
                 self.state.withLock { _ = $0.leftovers.removeFirst() }
             }
         }

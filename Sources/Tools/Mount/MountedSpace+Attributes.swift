@@ -115,6 +115,7 @@ extension MountedSpace {
 
     private func resize(_ node: Node, _ id: UInt64, to size: UInt64, isOpen: Bool) throws(PosixError) {
         guard !node.isDirectory else { throw PosixError(EISDIR) }
+        // The log refuses a larger file, so the call fails before it changes the image.
         guard size <= Self.maxSize else { throw PosixError(EFBIG) }
         if !isOpen { try self.confirmPath(to: node, id) }
         let wasDirty = node.isDirty
@@ -155,6 +156,8 @@ extension MountedSpace {
                 }
                 return self.changed(node, to: file)
             } catch {
+                // The attempt is repeated only if the name still leads to this file. Another file must not get these
+                // attributes.
                 guard error.code == ESTALE || error.code == EEXIST, let entry = try self.space.find(key),
                     self.number(of: entry) == node.number
                 else { throw error }
@@ -185,6 +188,7 @@ extension MountedSpace {
                 case 0: (name, number, mode) = (Array(".".utf8), node.number, Attributes.directory)
                 case 1: (name, number, mode) = (Array("..".utf8), 1, Attributes.directory)
                 default:
+                    // A program can seek to any offset, and one beyond the listing is its end.
                     guard at - 2 <= UInt64(directory.listed.count) else { return buffer.bytes }
                     let place = Int(at - 2)
                     if place == directory.listed.count, !directory.isWhole { try self.readOn(node, directory) }

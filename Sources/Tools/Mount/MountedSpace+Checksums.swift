@@ -38,6 +38,7 @@ extension MountedSpace {
         try self.withLocked(node) { () throws(PosixError) -> FileDescription? in
             guard !node.isDirty else { return nil }
             try self.refresh(node)
+            // A deleted file is not worth reading, because nobody can ask for its checksum by name.
             guard let file = node.file, file.size <= Self.maxChecksumBytes, file.status?.links != 0 else { return nil }
             let lines = file.metadata.split(separator: UInt8(ascii: "\n"))
             return lines.contains { $0.starts(with: (Self.checksumName + ":").utf8) } ? nil : file

@@ -59,6 +59,7 @@ extension MountedSpace {
             guard self.hasLease else { throw error }
             try? self.settleCommit(of: node)
             let wasApplied = node.commits != earlierCommits
+            // The commit has taken effect although its reply was lost, so the call has succeeded.
             if wasApplied { return }
             // A node that is clean has had its changes discarded, and the draft would bring them back.
             guard node.isDirty else { throw error }
@@ -242,6 +243,7 @@ extension MountedSpace {
                     sources.append(self.space.source(part, offset: 0, length: min(part.length, piece.length - start)))
                 }
             }
+            // One log entry names all sources, and its size is limited.
             guard sources.count <= Self.maxSources else { throw PosixError(EFBIG) }
         }
         return sources

@@ -18,6 +18,8 @@ extension MountedSpace {
             defer { if node.openCount == 0 { self.keeper.closed(node.number) } }
             let truncates = Int32(bitPattern: flags) & O_TRUNC != 0
             let reads = Int32(bitPattern: flags) & O_ACCMODE != O_WRONLY && !truncates
+            // An earlier commit may have taken effect unnoticed. It is settled first, so that the open begins from its
+            // result.
             try self.settleCommit(of: node)
             try self.holdByPath(node, id, reads: reads)
             if truncates { try self.prepare(.truncation(to: 0), of: node) }
@@ -40,6 +42,7 @@ extension MountedSpace {
     }
 
     func dropImageUnlessOpen(of node: Node) {
+        // Descriptors that are still open need the image, with its uncommitted writes.
         guard node.openCount == 0 else { return }
         self.discard(node, PosixError(EIO))
         node.image = nil
@@ -274,6 +277,7 @@ extension MountedSpace {
     {
         guard offset <= UInt64(Int64.max) else { throw PosixError(EINVAL) }
         let lease = self.keeper.lease
+        // The program believes that it still has its lock, and would read what another mount is changing.
         if lease.hasLostLocks, !lease.owners(of: node.number).isEmpty { throw LeaseKeeper.ended }
         for _ in 0..<10 {
             // What is here is taken at once; the rest is fetched while others may write.
@@ -304,6 +308,7 @@ extension MountedSpace {
             } catch {
                 // It may have been written since: here, which ends its uploads, or by somebody else.
                 try node.lock.withLock { () throws(PosixError) in
+                    // If the node has a newer version by now, the read is simply repeated on that.
                     guard node.file?.number == file?.number else { return }
                     guard error.code == ESTALE || error.code == ENOENT else { throw error }
                     try self.refresh(node)
@@ -360,6 +365,7 @@ extension MountedSpace {
             rest.offset += UInt64(bytes.count)
             rest.length -= UInt64(bytes.count)
             let more = try self.space.read(self.source(of: rest, at: self.address(of: node), file))
+            // An empty answer makes no progress, and the loop would never end.
             guard !more.isEmpty else { throw PosixError(EIO) }
             if bytes.isEmpty { bytes = more } else { bytes += more }
         }
@@ -391,6 +397,7 @@ extension MountedSpace {
             guard node.image != nil else { throw PosixError(EBADF) }
             try self.prepare(place == nil ? .append : .write, of: node)
             let offset = place ?? node.size
+            // The limit is subtracted from, because adding to a huge offset would overflow.
             guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
             let old = node.size
             let draft: Node.Draft? = syncs ? node.draft : nil
@@ -417,6 +424,7 @@ extension MountedSpace {
         let punches: UInt32 = 2
         let zeros: UInt32 = 16
         guard mode & ~(keepsSize | punches | zeros) == 0 else { throw PosixError(EOPNOTSUPP) }
+        // The length is checked first, so that neither this subtraction nor the sums below can overflow.
         guard length <= Self.maxSize, offset <= Self.maxSize - length else { throw PosixError(EFBIG) }
         try node.lock.withLock { () throws(PosixError) in
             guard node.image != nil else { throw PosixError(EBADF) }

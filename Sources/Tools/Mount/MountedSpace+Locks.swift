@@ -18,6 +18,7 @@ extension MountedSpace {
         out.lk = fuse_file_lock(
             start: other.range.lowerBound, end: other.range.upperBound,
             type: UInt32(other.mode == .shared ? F_RDLCK : F_WRLCK),
+            // A process id of another machine would name an unrelated process here.
             pid: other.lease == self.keeper.lease.number ? other.process : 0)
         return out
     }
@@ -38,6 +39,7 @@ extension MountedSpace {
         var pause = Self.pauses.lowerBound
         while try !self.withLocked(node, { () throws(PosixError) in try self.attempt(lock, on: node, by: handle) }) {
             guard waits else { throw PosixError(EAGAIN) }
+            // It waits by questions, which change nothing, and attempts the lock again only when that looks free.
             repeat {
                 if isInterrupted() { throw PosixError(EINTR) }
                 usleep(.random(in: pause / 2...pause))
@@ -57,6 +59,7 @@ extension MountedSpace {
         // The request may turn an exclusive lock into a shared one. Others can then read, so they must find what was written.
         try self.commit(node)
         node.lockHandles[lock.owner] = handle
+        // A range lock may leave the owner's other exclusive ranges in place, whereas `flock` replaces its only lock.
         let addsToOthers = !lock.owner.isFlock && self.keeper.lease.owners(of: node.number).contains(lock.owner)
         if !addsToOthers { node.exclusiveOwners.remove(lock.owner) }
         guard let file = try self.keeper.lock(lock, on: self.address(of: node)) else {
@@ -114,6 +117,8 @@ extension MountedSpace {
         let lease = self.keeper.lease
         let holders = owners.filter(lease.owners(of: node.number).contains)
         if !holders.isEmpty {
+            // An exclusive lock may protect uncommitted writes, and a lost one has to be reported, so both take the
+            // full `close`.
             guard !lease.hasLostLocks, node.exclusiveOwners.isDisjoint(with: holders) else { return false }
         }
         node.forgetLocks(of: owners)

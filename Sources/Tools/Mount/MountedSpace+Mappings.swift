@@ -7,6 +7,7 @@ extension MountedSpace {
     /// Takes the pages that the kernel writes back from a mapping. The bytes that were written through another inode since
     /// the kernel read those pages are left out, because the pages would undo them (`UnseenWrites`).
     func writeBack(_ node: Node, _ id: UInt64, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(PosixError) {
+        // The limit is subtracted from, because adding to a huge offset would overflow.
         guard offset <= Self.maxSize - UInt64(bytes.count) else { throw PosixError(EFBIG) }
         let range = offset..<offset + UInt64(bytes.count)
         try node.lock.withLock { () throws(PosixError) in
@@ -20,6 +21,7 @@ extension MountedSpace {
             try self.prepare(.write, of: node)
             let old = node.size
             let lacksNoWrite = seen == [range]
+            // The pages can be taken whole only if no other inode has written to them, or could be about to.
             if lacksNoWrite, self.kernel.with({ $0.writers(of: node, beside: id) }).isEmpty {
                 self.expectOriginals(in: range, of: node, id)
                 node.image?.write(bytes, at: offset)
@@ -44,6 +46,7 @@ extension MountedSpace {
                 merged += try self.fetch(piece, node.file, of: node)
             }
         }
+        // The mapping may reach beyond the file's end, where the file counts as zeros.
         merged += repeatElement(0, count: Int(end - offset) - merged.count)
         var changed = RangeSet<UInt64>()
         for place in parts.joined() where merged[Int(place - offset)] != bytes[Int(place - offset)] {
@@ -75,6 +78,7 @@ extension MountedSpace {
     func answerOpen(of node: Node, _ id: UInt64, _ flags: UInt32) throws(PosixError) -> FuseReply {
         self.awaitLookupAfterRefusal(of: id)
         let opened = try self.open(node, id, flags)
+        // Only a descriptor for both reading and writing can be mapped writably.
         guard Int32(bitPattern: flags) & (O_ACCMODE | O_TRUNC) == O_RDWR else {
             return self.refreshingPages(of: node, id, then: .value(opened))
         }

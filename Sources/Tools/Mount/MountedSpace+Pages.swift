@@ -14,6 +14,7 @@ extension MountedSpace {
     ///   - origin: the inode through which the change came, if any.
     func noteForeignChange(of node: Node, sizes: (old: UInt64, new: UInt64) = (0, 0), origin: UInt64? = nil) {
         let ids = self.kernel.with { $0.ids(of: node) }.filter { $0 != origin }
+        // A change through the file's only inode has passed through the kernel's pages, so nothing is stale.
         guard origin == nil || !ids.isEmpty else { return }
         node.cachedVersion = 0
         node.foreignChanges += 1
@@ -91,6 +92,7 @@ extension MountedSpace {
     /// Fetches what `refreshingPages` extends a short inode with; with the node's lock.
     func prepareSize(of node: Node, _ id: UInt64) {
         guard case .short? = self.kernel[id]?.size else { return }
+        // An empty file has no last byte, and the kernel's size cannot be short of it.
         guard node.size > 0 else { return self.kernel.with { $0[id]?.size = .right } }
         let offset = node.size - 1
         let piece = (node.image ?? FileImage(objectSize: node.size)).pieces(in: offset..<node.size)[0]
@@ -115,6 +117,7 @@ extension MountedSpace {
     /// the size grows, or those who are reading would find zeros at the end of the last one.
     func refreshingPages(of node: Node, _ id: UInt64, then reply: FuseReply) -> FuseReply {
         let (changes, size) = node.lock.withLock { (node.foreignChanges, node.size) }
+        // The pages are dropped only if they lack a change, or the size has yet to grow.
         guard let inode = self.kernel[id], inode.includedChanges != changes || inode.size.end != nil else {
             return reply
         }

@@ -8,6 +8,7 @@ extension MountedSpace {
         guard node.isDirty else { return }
         // An image that names no part does not wait for any. A full bucket would refuse those that a truncation has cut off.
         if node.image?.hasParts == true { try self.settleTransfers(of: node) }
+        // Pages from a mapping are compared first, so that they do not undo another machine's changes to them.
         guard node.replacedPages.isEmpty else { return try self.commitReplacedPages(of: node) }
         try self.sendPatch(of: node, ifVersion: nil)
     }
@@ -32,6 +33,7 @@ extension MountedSpace {
         do throws(PosixError) {
             reply = try self.keeper.send(.patch(patch), under: fence, data: node.image?.written ?? [])
         } catch {
+            // A patch that was certainly refused leaves nothing to settle.
             if !error.isUncertain { node.uncertainCommit = nil }
             // If the lease has ended, another mount may have the lock by now. If the patch names something that is gone,
             // no later attempt can succeed. After any other error the data stays for the next sync.
@@ -80,6 +82,8 @@ extension MountedSpace {
         let bytes = try self.fetch(
             FileImage.Piece(source: .object, offset: start, length: length, start: start), file, of: node)
         var patch = FilePatch(self.address(of: node))
+        // Without this condition, the bytes that were just read would overwrite a write that another mount has made
+        // since.
         patch.base = file.number
         patch.writes = [FilePatch.Write(at: start, from: 0, length: length)]
         self.learn(try Space.file(in: self.keeper.send(.patch(patch), data: bytes)), node)

@@ -24,6 +24,7 @@ extension MountedSpace {
     ///
     /// - Returns: true if the kernel has to drop its pages, because they have none.
     func beginSeeingPages(of node: Node, _ id: UInt64) -> Bool {
+        // Checksums that exist already describe the kernel's pages, and starting again would lose them.
         guard self.hasLease, node.seenPages[id] == nil else { return false }
         node.seenPages[id] = SeenPages(within: self.pageBudget)
         return node.size > 0
@@ -41,6 +42,7 @@ extension MountedSpace {
         guard let image = node.image, let seen = node.seenPages[id] else { return }
         for part in SeenPages.parts(of: range) where part.lowerBound % SeenPages.pageBytes == 0 {
             let length = UInt64(part.count)
+            // A page that is written back again keeps its first original, because that is what the cluster still has.
             if let replaced = node.replacedPages[part.lowerBound] {
                 node.replacedPages[part.lowerBound]?.length = max(replaced.length, length)
             } else if let original = seen.page(at: part.lowerBound), image.isUnwritten(part) {
@@ -68,6 +70,7 @@ extension MountedSpace {
 
     /// Takes pages out of the image. Counting the refusal makes the next sync of each open descriptor fail.
     private func refuse(pagesAt starts: [UInt64], of node: Node) {
+        // Without a refused page, no descriptor's sync may fail.
         guard !starts.isEmpty else { return }
         for start in starts {
             guard let page = node.replacedPages.removeValue(forKey: start) else { continue }
@@ -102,6 +105,7 @@ extension MountedSpace {
         for piece in FileImage(objectSize: node.file?.size ?? 0).pieces(in: range) {
             stored += try self.fetch(piece, node.file, of: node)
         }
+        // The file may have been shortened, and what is beyond its end counts as zeros.
         stored += repeatElement(0, count: range.count - stored.count)
         let changed = SeenPages.parts(of: range).filter { part in
             let bytes = stored[Int(part.lowerBound - range.lowerBound)..<Int(part.upperBound - range.lowerBound)]

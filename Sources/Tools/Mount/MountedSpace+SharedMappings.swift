@@ -34,10 +34,12 @@ extension MountedSpace {
             try self.keeper.lock(SharedMapping.claim, on: self.address(of: node)) != nil
         }
         if try attempt() { return true }
+        // SQLite asks again a hundred times after a refusal, and a wait for each of those would hold up its error.
         guard node.mapping.beginWait(at: self.clock.uptime()) else { return false }
         let deadline = self.clock.uptime() + Self.patienceForClaim
         while self.clock.uptime() < deadline {
             self.clock.sleep(.milliseconds(20))
+            // The question changes nothing at the cluster, so the lock is attempted only when it looks free.
             guard try self.conflict(with: SharedMapping.claim, on: node) == nil, try attempt() else { continue }
             node.mapping.forgetWait()
             return true
@@ -59,6 +61,7 @@ extension MountedSpace {
     ///
     /// - Returns: false if another machine has the claim.
     func admitLock(on node: Node, _ file: FileDescription) throws(PosixError) -> Bool {
+        // Only a file that bears the mark of shared memory, and that a program here could map, needs the claim.
         guard SharedMapping.isMarked(file), self.mayBeMapped(node), !self.hasClaim(on: node) else { return true }
         guard try self.claim(node) else { return false }
         node.mapping.hasStaleNeighbors = true
@@ -113,6 +116,8 @@ extension MountedSpace {
     /// - Returns: nil if the request needs no probe.
     func probingMappings(of node: Node, before lock: FileLock, then reply: FuseReply) -> FuseReply? {
         let writers = self.kernel.with { $0.pageWriters(of: node) }
+        // A probe is needed only where an exclusive lock is about to be given up or weakened, and the file is not
+        // claimed yet. Each file gets a limited number of them (`SharedMapping`).
         guard let id = writers.last, lock.mode != .exclusive, !self.hasClaim(on: node),
             self.keeper.lease.exclusiveOwners(of: node.number).contains(lock.owner),
             node.lock.withLock({ node.mapping.beginProbe(for: lock.owner) })

@@ -30,6 +30,8 @@ extension MountedSpace {
         guard self.hasLease else { return }
         for node in self.tree.openNodes {
             try? self.withLocked(node) { () throws(PosixError) in
+                // A resumed lease has lost its hold on the file, which the cluster could then delete while it is open
+                // here.
                 if self.keeper.hasLapsed(node.number) { self.holdAgain(node) }
                 node.dirtyRounds = node.isDirty ? node.dirtyRounds + 1 : 0
                 if node.dirtyRounds >= Self.writeBackRounds { try self.commit(node) }

@@ -185,6 +185,8 @@ final class Tree: @unchecked Sendable {
             let node: Node
             if byInode, let known = self.files[number] {
                 node = known
+                // A reply that was asked for before the node got its present number has the old one, and still means this
+                // node.
             } else if let known = self.children[place], known.name == name,
                 known.number == number || known.numbered > asked
             {
@@ -210,6 +212,7 @@ final class Tree: @unchecked Sendable {
             guard node.lookups == 0 else { return }
             self.nodes[id] = nil
             self.removals[id] = nil
+            // A newer node may stand for the file by now, and must stay.
             if self.files[node.number] === node { self.files[node.number] = nil }
             for alias in node.aliases { self.vacate(Place(parent: alias.parent.id, shownName: alias.shownName)) }
             self.unplace(node)

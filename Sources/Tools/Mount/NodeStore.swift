@@ -114,6 +114,7 @@ package final class NodeStore: MountStore {
             }
             self.state.withLock { $0.session?.end(ticket) }
             guard reply == .noSession else { return (reply, false) }
+            // Another thread may have begun a new session already, which must stay.
             self.state.withLock { if $0.session?.id == ticket.session { $0.session = nil } }
             // The session's replies are gone, so an earlier attempt may or may not have taken effect. Only a request that
             // was sent once can safely be sent again in a new session.

@@ -68,6 +68,8 @@ final class SeenPages {
         for part in Self.parts(of: offset..<offset + UInt64(bytes.count)) {
             let beginsPage = part.lowerBound % Self.pageBytes == 0
             let endsPage = part.upperBound % Self.pageBytes == 0 || part.upperBound == fileSize
+            // The old checksum goes in any case, since a page with a wrong one would be refused although nobody else
+            // changed it.
             self.forgetPage(at: part.lowerBound)
             guard beginsPage, endsPage, self.budget.take() else { continue }
             let contents = bytes[Int(part.lowerBound - offset)..<Int(part.upperBound - offset)]
@@ -84,6 +86,7 @@ final class SeenPages {
     }
 
     private func forgetPage(at offset: UInt64) {
+        // Only a page that had a checksum has taken from the budget.
         guard self.pages.removeValue(forKey: Self.number(at: offset)) != nil else { return }
         self.budget.giveBack(1)
     }

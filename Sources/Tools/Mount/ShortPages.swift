@@ -14,6 +14,7 @@ struct ShortPages {
 
     /// The kernel has dropped all pages, at some time after the file had this size and this count of reads.
     mutating func noteDropped(at size: UInt64, reads: Int) {
+        // A read since the count was taken may have made a new short page, but none that ends before `size`.
         self.end = reads == self.reads ? nil : self.end.map { max($0, size) }
     }
 }

@@ -24,6 +24,7 @@ struct UnseenWrites {
 
     /// The parts of the range in which this inode's pages lack no write. Nil if that is no longer known.
     func seenParts(of range: Range<UInt64>) -> [Range<UInt64>]? {
+        // Within a blurred range nobody knows which bytes were written, so a page there could undo any of them.
         guard !self.blurred.ranges.contains(where: { $0.overlaps(range) }) else { return nil }
         return Array(RangeSet(range).subtracting(self.exact).ranges)
     }

@@ -33,7 +33,10 @@ package struct Assessment {
         self.interruptions = interruptions
         let filings = self.conditions.map(\.filing) + interruptions.map(\.filing) + failovers.map(\.filing)
         self.revision = filings.map(\.revision).max() ?? 0
+        // Only a node that is present can still end its interruption. Waiting for an absent one would keep the incident
+        // open.
         let awaited = interruptions.filter { !$0.isOver && present.contains($0.observer) }
+        // An observer that was away itself says nothing about the space, which other nodes may have served.
         let outages = interruptions.filter { $0.outage != nil && !attribution.wasAway(during: $0) }
         let witness = Self.witness(of: outages, preferring: Set(failovers.map(\.to)))
         if let fault {

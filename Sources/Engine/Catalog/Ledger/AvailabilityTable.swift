@@ -45,6 +45,7 @@ package struct AvailabilityTable: Equatable, Sendable {
         let first = Self.period(of: now.earlier(by: length).nanoseconds / Self.hour, now: now)
         var sum = ServiceTotals(unmeasured: excess(length, over: now.since(self.rows[at].since)))
         for period in self.rows[at].periods where period.hour >= first { sum.add(period.totals) }
+        // The periods are rounded up, so their sum can be longer than the time that was asked for.
         sum.withoutService = min(sum.withoutService, length)
         sum.unmeasured = min(sum.unmeasured, length)
         return sum
@@ -104,6 +105,7 @@ package struct AvailabilityTable: Equatable, Sendable {
 
     private mutating func add(_ outage: TimeSpan, as totals: (Nanoseconds) -> ServiceTotals, to at: Int, now: WallTime)
     {
+        // Older hours are not kept anyway, and a clock that has jumped by years must not make a period for each hour.
         let hours = (outage.start / Self.hour...outage.end / Self.hour).suffix(Int(Self.keptDays + 1) * 24)
         let periods = hours.map { hour in
             let start = WallTime(nanoseconds: hour * Self.hour)

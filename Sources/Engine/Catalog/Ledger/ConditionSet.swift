@@ -71,6 +71,7 @@ package struct ConditionSet: Sendable {
 
     /// Follows to its end what an earlier run, or a node that is gone, has begun.
     package mutating func resume(_ condition: NodeCondition) {
+        // A condition that is followed twice would be reported with two different ends.
         guard !condition.isOver, !self.followed.contains(where: { $0.fact.key == condition.key }) else { return }
         self.followed.append(Followed(fact: condition, detected: nil))
         self.followed[self.followed.count - 1].fact.isResumed = true
@@ -93,6 +94,7 @@ package struct ConditionSet: Sendable {
             window: symptom.window)
         self.followed.append(
             Followed(fact: fact, detected: since ?? now.instant, isConfirmed: symptom.confirmation == 0))
+        // The list is bounded, so the oldest condition makes room.
         if self.followed.count > FactSet.maxConditions { self.followed.removeFirst() }
         return true
     }

@@ -46,6 +46,7 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
 
     /// Whether `take` would change nothing.
     package func has(_ fact: Element) -> Bool {
+        // An unknown fact from before the horizon is not taken, so there is no point in reporting it.
         guard let known = self[fact.key] else {
             guard let horizon = self.horizon else { return false }
             return fact.time <= horizon
@@ -76,6 +77,7 @@ package struct FactList<Element: Fact>: Equatable, Sendable {
     mutating func trim(to limit: Int, worth: (Element) -> Int) -> [Element] {
         guard self.all.count > limit else { return [] }
         let leastWorthFirst = self.all.sorted { (worth($0), $0.time, $0.key) < (worth($1), $1.time, $1.key) }
+        // Trimming below the limit spares the next facts a sort each.
         let gone = leastWorthFirst.dropLast(limit - limit / 8)
         let keys = Set(gone.map(\.key))
         self.all.removeAll { keys.contains($0.key) }

@@ -143,6 +143,7 @@ package struct ServiceInterruption: Fact {
     }
 
     package mutating func merge(_ other: ServiceInterruption) {
+        // An interruption that is over is final. A late report from its middle would open it again.
         guard !self.isOver else { return }
         if other.blamed.count > self.blamed.count { self.blamed = other.blamed }
         self.termAfter = max(self.termAfter, other.termAfter)

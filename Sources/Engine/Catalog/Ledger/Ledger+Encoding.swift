@@ -140,6 +140,7 @@ extension FactList: LedgerCoded where Element: LedgerCoded {
     mutating func code(_ coder: inout LedgerCoder) {
         coder.code(&self.all)
         coder.code(&self.horizon)
+        // Facts are found by binary search, so a list that is out of order or has a key twice is malformed.
         coder.require(zip(self.all, self.all.dropFirst()).allSatisfy { $0.key < $1.key })
     }
 }
@@ -175,6 +176,7 @@ extension Incident: LedgerCoded {
         coder.code(&self.failovers)
         coder.code(&self.bytesRepaired)
         coder.code(&self.actions)
+        // A dictionary's order differs between processes, and all replicas have to encode the same bytes.
         var observers = self.delays.keys.sorted()
         coder.code(&observers)
         for node in observers { coder.code(&self.delays[node, default: 0]) }

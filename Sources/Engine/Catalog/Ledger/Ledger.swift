@@ -103,6 +103,7 @@ package struct Ledger: Equatable, Sendable {
         if let nodeTime = report.time, now.since(nodeTime) > .seconds(60) { self.trueTime = nodeTime }
         for condition in report.facts.conditions.all { self.take(condition) }
         for var interruption in report.facts.interruptions.all {
+            // The filing is the ledger's own note, so whatever the report has there is ignored.
             interruption.filing = Filing()
             guard let at = self.facts.interruptions.take(interruption) else { continue }
             self.facts.interruptions.all[at].filing.revision = self.nextRevision()
@@ -140,6 +141,7 @@ package struct Ledger: Equatable, Sendable {
         var failover = reported
         failover.filing = Filing()
         failover.name = name
+        // No failover is dated before the ledger began to take facts.
         failover.time = max(failover.time, self.since ?? failover.time)
         let known = self.facts.failovers[failover.key]
         if known == nil, let last = self.failovers(of: failover.key.group).last(where: { $0.key < reported.key }) {

@@ -41,6 +41,7 @@ struct LedgerCoder {
             return value
         }
         var read: UInt64 = 0
+        // A number that is cut short, or has more bytes than 64 bits need, makes the whole input invalid.
         for shift in stride(from: 0, to: 64, by: 7) {
             guard let byte = self.input?.take(UInt8.self) else { break }
             read |= UInt64(byte & 0x7f) << shift

@@ -31,7 +31,9 @@ extension ServiceMeter {
     package mutating func follow(
         _ space: SupervisedSpace, of group: GroupID, absent: [NodeID], silence: Nanoseconds, now: Reading
     ) {
+        // A space that has never served has no service to lose.
         guard let primary = space.primary else { return }
+        // The record still says "serving" when the primary's node has just gone, so that node has to be reachable too.
         guard !space.isServing || space.isPlanned || absent.contains(primary) else {
             return self.served(group, term: space.term, now: now.instant)
         }

@@ -13,6 +13,7 @@ struct TimeSpan {
 
     init(_ start: WallTime, _ end: WallTime) {
         self.start = start.nanoseconds
+        // Dates come from different clocks. An end before the start would make `length` trap.
         self.end = max(start, end).nanoseconds
     }
 

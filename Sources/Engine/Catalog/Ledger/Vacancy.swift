@@ -32,6 +32,7 @@ struct Vacancy {
 
     /// Nil while it lasts. An observer that has restarted meanwhile may have seen the end late.
     private var end: WallTime? {
+        // An observer that is gone will never report an end, so only those that are present are waited for.
         guard !self.conditions.contains(where: { !$0.isOver && self.present.contains($0.observer) }) else { return nil }
         let ended = self.conditions.filter(\.isOver)
         let watched = ended.filter { !$0.isResumed }

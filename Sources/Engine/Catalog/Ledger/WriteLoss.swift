@@ -35,6 +35,7 @@ package enum WriteLoss: Hashable, Sendable {
     package static func + (a: WriteLoss, b: WriteLoss) -> WriteLoss {
         guard a != .unknown, b != .unknown else { return .unknown }
         let sum = saturating(a.bound, b.bound)
+        // The sum is exact only if both parts are. Otherwise a bound would be shown as a count.
         return a.count != nil && b.count != nil ? .exactly(sum) : .atMost(sum)
     }
 
