@@ -1,3 +1,4 @@
+import Cache
 import Catalog
 import Formats
 import NodeCore
@@ -9,8 +10,9 @@ import Testing
 @Suite struct FullLogTests {
     private static let limit = 256 << 10
 
-    private func started(_ count: UInt32 = 3) -> CoreCluster {
+    private func started(_ count: UInt32 = 3, maxTurnWork: Int = 8 << 20) -> CoreCluster {
         let cluster = CoreCluster(count)
+        cluster.maxTurnWork = maxTurnWork
         cluster.maxLogBytes = Self.limit
         cluster.checkpointInterval = .seconds(60)
         for node in 1...count { cluster.start(node) }
@@ -134,6 +136,23 @@ import Testing
             })
         cluster.run(.seconds(2))
         for node: UInt32 in 1...3 { #expect(self.write(5, to: node, cluster) == 0) }
+    }
+
+    /// The snapshot would have a part of the command's effect, which a replay would then add a second time.
+    @Test func noSnapshotBeginsWithinALongCommandThatFillsTheLog() {
+        let cluster = self.started(1, maxTurnWork: 1)
+        #expect(self.write(1, to: 1, cluster) == 0)
+        let before = cluster.cores[1]!.appliedIndex(of: .default)!
+        let earlierEvents = cluster.events.count
+        let pairs = (0..<40_000).flatMap { [Array("key \($0)".utf8), Array("value".utf8)] }
+        let began = cluster.now
+        cluster.submit(.write, 1, CommandCoding.encode(.mset, pairs), 8)
+        #expect(cluster.run(.seconds(60)) { cluster.replies[8] == ["+OK\r\n"] })
+        #expect(cluster.now - began > .seconds(3), "it outlasts the patience of a full log")
+        for case .checkpointBegun(.default, let index) in cluster.events.dropFirst(earlierEvents).map(\.event) {
+            #expect(index > before)
+        }
+        #expect(cluster.run(.seconds(10)) { cluster.cores[1]!.inspect(.default)!.logBytes < Self.limit / 2 })
     }
 
     @Test func aWriteThatFillsTheLogHoldsUpNoOther() {

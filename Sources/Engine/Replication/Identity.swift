@@ -13,7 +13,8 @@ public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable, BitwiseC
     public var description: String { "\(self.rawValue)" }
 }
 
-/// 128 random bits made with a node's disk. A disk that was lost and made anew is another member.
+/// 128 random bits that name a node's disk. A founder has them from the cluster's seed. A disk that is found to have been
+/// lost gets new ones, and is then another member.
 @frozen
 public struct Incarnation: Hashable, Comparable, Sendable, BitwiseCopyable, CustomStringConvertible {
     public var high: UInt64
@@ -63,7 +64,7 @@ public struct MemberID: Hashable, Comparable, Sendable, BitwiseCopyable, CustomS
     public var description: String { "\(self.node)" }
 }
 
-/// Names a replicated log: the space it serves (high half) and the shard within it (low half).
+/// Names a replicated log: the number of the space or shard that it serves (high half). The low half is always 0.
 @frozen
 public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, BitwiseCopyable, CustomStringConvertible {
     public var rawValue: UInt64
@@ -104,7 +105,7 @@ extension Array {
 }
 
 /// Number of a leadership: at most one leader a term and group. 0 is before the first. Its upper half is the *era*: only the
-/// catalog raises it, a vote raises the lower half. So no election that is still under way reaches a term that the catalog
+/// catalog raises it, whereas a vote raises only the lower half. So no election that is still under way reaches a term that the catalog
 /// gives out:
 ///
 /// 1. The catalog gives term 8 to P. C, cut off, has stood in terms 9 and 10 meanwhile.

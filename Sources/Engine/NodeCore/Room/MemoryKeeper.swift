@@ -26,6 +26,7 @@ package final class MemoryKeeper: CorePart {
     func checkMemory(for command: UnsafeRawBufferPointer, in entrance: Entrance) throws(Refusal) {
         let growth = try entrance.machine.growth(by: command)
         // A command that adds nothing is taken even when memory is full, or clients could never delete their way out.
+        // The exception is a piece of an installation, which is held beside the state and so has a limit of its own.
         guard growth > 0 else {
             // In a cluster's first moments, a setting waits for the version that knows it.
             if self.budget.awaitsVersion, entrance.evicting?.changesSettings(command) ?? false,

@@ -379,6 +379,8 @@ package final class CheckpointWriter: CorePart {
 
     /// Takes a snapshot of the state as it is now, without a checkpoint entry. No other replica can confirm it.
     func snapshotApplied(of group: Group) {
+        // Within an entry, the state has effects beyond `appliedIndex`, which a replay from the snapshot would repeat.
+        guard !group.isMidEntry else { return }
         // The log must still have the applied entry, which gives the snapshot its mark.
         guard self.mayTry(group), group.appliedIndex > group.replica.log.baseIndex else { return }
         group.bound.triedAt = self.now

@@ -6,7 +6,7 @@ struct PendingSnapshot {
     var mark: SnapshotMark
     var size: Int
     var pages: StoredPages?
-    /// When the checkpoint began.
+    /// When the last checkpoint entry was reached. That is a later one if it was skipped while this snapshot was written.
     var began: Instant
 }
 

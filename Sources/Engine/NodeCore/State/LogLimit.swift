@@ -4,7 +4,7 @@ import Replication
 /// What a group does about a log that grows because nothing can go from it: no snapshot can be written, or none is confirmed
 /// (docs/decisions/0016-bounded-log.md).
 struct LogBound {
-    /// Since when clients' writes are refused (`closedAt`), and since when no entry is accepted at all (`fullAt`).
+    /// Since when clients' writes are refused (`closedAt`), and since when the log takes no more commands (`fullAt`).
     var closedAt: Instant?
     var fullAt: Instant?
     /// How many snapshots in a row the disk has refused, and when the last attempt began or ended.
@@ -45,7 +45,7 @@ struct LogBound {
 /// | five eighths of the limit | writers are slowed, more and more (`WriteBrake`); what is kept for a peer of release 0.9.0 goes |
 /// | three quarters | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
 /// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
-/// | the limit | nothing is taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
+/// | the limit | only the entries that keep the group going are taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
 ///
 /// The last eighth is for writes that were already under way. All these measures end once a snapshot shortens the log.
 final class LogLimit: CorePart {
@@ -77,8 +77,8 @@ final class LogLimit: CorePart {
         }
         let bytes = group.replica.logBytes
         let limit = self.memory.maxLogBytes(of: group)
-        // The replica accepts a quarter more than its share. A closed log must still take a new leader's first entry,
-        // or no read could be served, even after other groups have grown and reduced this group's share.
+        // The replica accepts a quarter more than its share, within the node's limit. A closed log must still take a new
+        // leader's first entry, or no read could be served, even after other groups have reduced this group's share.
         group.replica.share(log: limit + limit / 4)
         self.pressOnWriters(of: group, fullness: Double(bytes) / Double(limit))
         let isClosed = bytes >= limit - limit / 8
