@@ -254,9 +254,8 @@ let tools = folder(
         layer(
             "Proxy",
             [
-                "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy", "RedisServer",
-                "Replication",
-                "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "AdminAPI", "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy",
+                "RedisServer", "Replication", "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),

@@ -17,14 +17,18 @@ from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Failure, eventually
 
 
 class Proxy:
-    """It takes `port` for Redis, and the next one for HTTP. Leaving its `with` block kills it."""
+    """It takes `port` for Redis, and the next three for HTTP, PostgreSQL and S3. Leaving its `with` block kills it."""
 
     def __init__(self, binary: Path, file: Path, port: int, password: str | None = None) -> None:
         self.file = file
         self.port = port
+        self.http_port = port + 1
+        self.postgres_port = port + 2
+        self.s3_port = port + 3
         self.password = password
         self._log = file.with_suffix(".log")
-        addresses = ["--redis-listen", f"{HOST}:{port}", "--http-listen", f"{HOST}:{port + 1}"]
+        ports = {"redis": port, "http": self.http_port, "postgres": self.postgres_port, "s3": self.s3_port}
+        addresses = [f"--{name}-listen={HOST}:{number}" for name, number in ports.items()]
         with self._log.open("w") as log:
             self.process = subprocess.Popen([binary, "proxy", file, *addresses], env=ENVIRONMENT, stderr=log)
 
@@ -52,6 +56,11 @@ class Proxy:
         """The Redis port of the node that new clients go to."""
         return int(eventually("a node", lambda: re.findall(r"using node \S+:(\d+)", self.log))[-1])
 
+    @property
+    def settings(self) -> dict[str, str]:
+        """The lines of its file, such as `access-key` and `secret-key`."""
+        return dict(re.findall(r"^([a-z0-9-]+): (.*)$", self.file.read_text(), re.MULTILINE))
+
     def client(self, **options: Any) -> Any:
         """It has one connection, and neither a timeout nor retries."""
         settings: dict[str, Any] = {"password": self.password, "socket_timeout": None} | options
@@ -59,7 +68,9 @@ class Proxy:
 
     def get(self, path: str) -> tuple[int, str]:
         try:
-            with build_opener(ProxyHandler({})).open(f"http://{HOST}:{self.port + 1}{path}", timeout=TIMEOUT) as answer:
+            with build_opener(ProxyHandler({})).open(
+                f"http://{HOST}:{self.http_port}{path}", timeout=TIMEOUT
+            ) as answer:
                 return answer.status, answer.read().decode()
         except HTTPError as refusal:
             return refusal.code, refusal.read().decode()

@@ -18,6 +18,7 @@ from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster
 ROOT = Path(__file__).resolve().parents[2]
 BINARY = Path(os.environ.get("KINTSUGI", ROOT / ".build/debug/kintsugi")).absolute()
 PORT = int(os.environ.get("BASE_PORT", "20000"))
+PROXY_PORT = PORT + 900
 PASSWORD = "secret"
 
 

@@ -68,6 +68,33 @@ import Testing
         #expect([1, 3].map(watcher.choice.node(after:)) == [3, 1])
     }
 
+    @Test func aClientGoesToItsLeaderUnlessThatIsUnwellOrHasJustFailedIt() {
+        var watcher = Watcher()
+        watcher.run(milliseconds: 1000, answering: [1, 3])
+        #expect(watcher.choice.node(after: nil, preferring: 3) { _ in true } == 3)
+        #expect(watcher.choice.node(after: nil, preferring: 2) { _ in true } == 1)
+        #expect(watcher.choice.node(after: 3, preferring: 3) { _ in true } == 1)
+    }
+
+    @Test func aNodeWithoutTheListenerIsNeverChosen() {
+        var watcher = Watcher()
+        watcher.run(milliseconds: 1000, answering: [1, 3])
+        #expect(watcher.choice.node(after: nil, preferring: 1) { $0 == 2 } == 2)
+        #expect(watcher.choice.node(after: nil) { _ in false } == nil)
+    }
+
+    @Test func aStoppingNodeGetsNoNewLinksAndKeepsItsOwnForAWhile() {
+        var watcher = Watcher()
+        watcher.run(milliseconds: 100, answering: [1, 2, 3])
+        watcher.choice.noteStopping(1)
+        watcher.choice.noteFailure(of: 1, isAlive: false)
+        watcher.run(milliseconds: 2000, answering: [2, 3])
+        #expect(watcher.choice.node(after: nil) == 2)
+        #expect(!watcher.choice.shouldLeave(1))
+        watcher.run(milliseconds: 2000, answering: [2, 3])
+        #expect(watcher.choice.shouldLeave(1))
+    }
+
     @Test func theCurrentNodeIsAlwaysAKnownOne() {
         var watcher = Watcher()
         watcher.choice.replaceNodes(by: [4, 2])

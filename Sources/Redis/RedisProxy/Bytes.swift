@@ -12,6 +12,11 @@ extension [UInt8] {
         String(decoding: self.dropFirst().prefix { $0 != UInt8(ascii: "\r") }, as: UTF8.self)
     }
 
+    /// The contents of a reply that is a bulk string.
+    package var bulkText: String {
+        String(decoding: self.drop { $0 != UInt8(ascii: "\n") }.dropFirst().dropLast(2), as: UTF8.self)
+    }
+
     static func error(_ text: String) -> [UInt8] { Array("-\(text)\r\n".utf8) }
 
     static let ok = Array("+OK\r\n".utf8)

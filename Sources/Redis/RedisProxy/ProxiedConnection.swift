@@ -14,6 +14,9 @@ package struct ProxiedConnection: Sendable {
     private var announced: ProxyRequest.Announcement?
     private var current: ProxyRequest.Announcement?
 
+    /// It has asked for the node's health, and so stands for the proxy itself.
+    package var isProbe = false
+
     package init() {}
 
     /// To be called before each request, including the proxy's own.

@@ -8,8 +8,10 @@ package enum ProxyRequest: Equatable, Sendable {
     case greeting
     /// The reply is the selected cache's `SpaceMark`.
     case space
-    /// The reply has the other nodes' Redis addresses, as one line with spaces between them.
-    case nodes
+    /// The reply is OK if the node serves. From then on the node sends `stoppingNotice` before a planned stop.
+    case health
+    /// The reply is a `NodeSurvey`. It needs no greeting, so `kintsugi connect` can ask for it too.
+    case survey
     /// See `LaneAttachment`.
     case attach(lane: UInt64, epoch: UInt64, resumedEpoch: UInt64)
     /// Describes the client's next request. It has no reply.
@@ -32,12 +34,14 @@ package enum ProxyRequest: Equatable, Sendable {
     }
 
     package static let name: StaticString = "kintsugi.proxy"
+    package static let stoppingNotice = Array("+STOPPING\r\n".utf8)
 
     package var words: RequestWords {
         switch self {
         case .greeting: Self.words("greeting", [])
         case .space: Self.words("space", [])
-        case .nodes: Self.words("nodes", [])
+        case .health: Self.words("health", [])
+        case .survey: Self.words("survey", [])
         case .attach(let lane, let epoch, let resumedEpoch): Self.words("attach", [lane, epoch, resumedEpoch])
         case .announce(let next): Self.words("announce", [next.number, next.firstAwaited, next.waitedMilliseconds])
         case .rewatch(let keys): Self.words("rewatch", []) + keys
@@ -57,7 +61,8 @@ package enum ProxyRequest: Equatable, Sendable {
         switch (String(decoding: words[1], as: UTF8.self), numbers.count) {
         case ("greeting", 0): self = .greeting
         case ("space", 0): self = .space
-        case ("nodes", 0): self = .nodes
+        case ("health", 0): self = .health
+        case ("survey", 0): self = .survey
         case ("attach", 3): self = .attach(lane: numbers[0], epoch: numbers[1], resumedEpoch: numbers[2])
         case ("announce", 3):
             self = .announce(Announcement(number: numbers[0], firstAwaited: numbers[1], waitedMilliseconds: numbers[2]))

@@ -56,6 +56,8 @@ package protocol RedisBackend: AnyObject {
 
     /// What a proxy knows a cache by. Nil if this node does not know the cache.
     func mark(of space: GroupID) -> SpaceMark?
+    /// What a proxy needs to know of this node, with all spaces.
+    func survey() -> NodeSurvey?
 
     /// Every node knows it.
     func supports(_ feature: Feature) -> Bool
@@ -172,4 +174,5 @@ extension RedisBackend {
     package func shards(of space: GroupID) -> ShardMap? { nil }
     package func rollbacks(of space: GroupID) -> Int { 0 }
     package func mark(of space: GroupID) -> SpaceMark? { nil }
+    package func survey() -> NodeSurvey? { nil }
 }

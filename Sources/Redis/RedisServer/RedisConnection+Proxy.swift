@@ -1,4 +1,5 @@
 import Accounts
+import AdminAPI
 import Authentication
 import Cache
 import Digests
@@ -13,14 +14,15 @@ extension RedisConnection {
     /// They are taken within a transaction too, and are no part of it.
     func runForProxy(_ arguments: RedisArguments) {
         let request = ProxyRequest((0..<arguments.count).map { Array(arguments[$0]) })
-        guard let request, request == .greeting || self.proxy != nil else {
+        guard let request, request == .greeting || request == .survey || self.proxy != nil else {
             return self.fail("ERR this command is for `kintsugi proxy`")
         }
         guard request == .greeting || self.isAuthenticated else { return self.fail("NOAUTH Authentication required.") }
         switch request {
         case .greeting: self.greetProxy()
         case .space: self.markSpace()
-        case .nodes: self.listNodes()
+        case .health: self.confirmHealth()
+        case .survey: self.survey()
         case .announce(let next): self.proxy?.announce(next)
         case .attach(let lane, let epoch, let resumedEpoch): self.attach(lane, epoch: epoch, resuming: resumedEpoch)
         case .rewatch(let keys):
@@ -51,13 +53,19 @@ extension RedisConnection {
         self.answer { $0.simple(mark.text.utf8) }
     }
 
-    private func listNodes() {
-        let peers = self.server.backend?.describe().peers.filter { $0.port > 0 } ?? []
-        let addresses = peers.map { peer in
-            let host = peer.host.utf8.contains(UInt8(ascii: ":")) ? "[\(peer.host)]" : peer.host
-            return "\(host):\(peer.port)"
+    /// It depends on no space, because the proxy's user may have no cache.
+    private func confirmHealth() {
+        guard !self.server.outage.isCutOff else { return self.cutOff() }
+        self.proxy?.isProbe = true
+        self.answer { $0.ok() }
+    }
+
+    private func survey() {
+        guard var survey = self.server.backend?.survey() else { return self.cutOff() }
+        if let account = self.state.user?.login.account {
+            survey.spaces.removeAll { account.right(in: $0.name) == nil }
         }
-        self.answer { $0.simple(addresses.joined(separator: " ").utf8) }
+        self.answer { $0.bulk(AdminJSON.encode(survey)) }
     }
 
     private func attach(_ lane: UInt64, epoch: UInt64, resuming resumedEpoch: UInt64) {

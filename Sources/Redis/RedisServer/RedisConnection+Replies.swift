@@ -196,6 +196,7 @@ extension RedisConnection {
     func endAfterReplies() {
         // Each refusal lets the next request of a pipeline run, which may be postponed in turn.
         while self.giveUpPostponed() {}
+        if self.proxy?.isProbe == true, !self.isClosing { self.write(ProxyRequest.stoppingNotice) }
         if !self.isClosing { self.closeAfterReplies() }
     }
 

@@ -6,6 +6,7 @@ import NIOCore
 import Node
 import NodeCore
 import Platform
+import RedisProxy
 import Replication
 import Sharding
 import Telemetry
@@ -32,6 +33,8 @@ final class RedisFrontEnd {
     var silentSince: [NodeID: NIODeadline] = [:]
     /// The nodes' runs, and the terms in which this node has since looked for subscribers that are gone.
     var listenersSeen: (runs: [UInt32: Run], terms: [GroupID: Term]) = ([:], [:])
+    /// The last survey for a proxy, and until when other proxies get the same.
+    var lastSurvey: (survey: NodeSurvey, until: NIODeadline)?
 
     init(_ node: ServiceHost, _ context: ServiceContext, service: RedisService, local: LocalSockets?) {
         let (port, maxClients) = (service.ports[0], service.maxClients)
@@ -98,7 +101,7 @@ extension RedisFrontEnd: RunningService {
             self.catchUpShards()
             self.confirmTrackedSpaces()
         case .accountsChanged: self.server.followAccounts()
-        case .spacesChanged: break
+        case .spacesChanged: self.lastSurvey = nil
         case .spaceOpened(let group):
             self.measure(group)
             // It may be the first state of a space that a client has tracked since the node's start.

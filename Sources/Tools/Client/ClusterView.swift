@@ -24,7 +24,9 @@ package struct ClusterView: Sendable {
         self.access = access
     }
 
-    private static func send(_ words: [String], to address: HostPort, as access: Access, patience: Int) -> RedisReply? {
+    package static func send(
+        _ words: [String], to address: HostPort, as access: Access, patience: Int = Self.patienceMilliseconds
+    ) -> RedisReply? {
         do {
             let client = try RedisClient(
                 host: address.host, port: address.port, tls: access.tls, local: access.local,

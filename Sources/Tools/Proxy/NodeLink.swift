@@ -3,7 +3,6 @@ import Glibc
 import Listening
 import NIOCore
 import NIOPosix
-import RedisProxy
 import TLS
 
 /// Whoever has opened a `NodeLink`. None of these is called after `close`.
@@ -14,34 +13,67 @@ protocol NodeLinkDelegate: AnyObject {
     func linkHasRoom()
 }
 
-/// One connection to a node's Redis port.
+/// One of a node's ports.
+struct Destination: Equatable {
+    /// The node's Redis address, by which `NodeChoice` knows it.
+    let node: HostPort
+    let address: HostPort
+}
+
+/// One connection to a node. It carries plain bytes, and encrypts them if the cluster has TLS.
 final class NodeLink: ChannelInboundHandler {
+    /// When TLS begins, if the cluster has it.
+    enum Encryption {
+        case atOnce
+        /// With `beginTLS`, as PostgreSQL wants it.
+        case onRequest
+    }
+
     typealias InboundIn = ByteBuffer
 
     private static let connectTimeout = TimeAmount.seconds(3)
     /// The kernel asks so often whether a silent connection is still there. Its node may be well, and the path broken.
     private static let keepAliveSeconds: SocketOptionValue = 3
 
-    let node: HostPort
+    let destination: Destination
+    private let tls: ClientTLS?
     private weak var delegate: (any NodeLinkDelegate)?
     private var channel: (any Channel)?
     private var output = ByteBuffer()
 
-    init(to node: HostPort, tls: ClientTLS?, on loop: any EventLoop, delegate: any NodeLinkDelegate) {
-        self.node = node
+    init(
+        to destination: Destination, of nodes: NodeWatch, encrypting encryption: Encryption = .atOnce,
+        delegate: any NodeLinkDelegate
+    ) {
+        self.destination = destination
+        self.tls = nodes.access.tls
         self.delegate = delegate
+        let loop = nodes.loop
         // In a later pass of the loop, so that the delegate has the link before it hears of a failure.
-        loop.assumeIsolated().execute { self.connect(tls: tls, on: loop) }
+        loop.assumeIsolated().execute { self.connect(encrypting: encryption, on: loop) }
     }
 
+    var node: HostPort { self.destination.node }
     var hasRoom: Bool { self.channel?.isWritable ?? true }
+    var isConnected: Bool { self.channel != nil }
+    /// Whether the node wants TLS.
+    var needsTLS: Bool { self.tls != nil }
 
-    func send(_ words: RequestWords) {
-        self.output.writeString("*\(words.count)\r\n")
-        for word in words {
-            self.output.writeString("$\(word.count)\r\n")
-            self.output.writeBytes(word)
-            self.output.writeStaticString("\r\n")
+    /// The bytes leave at the next `flush`, or when the link is connected.
+    func send(_ bytes: ByteBuffer) { self.output.writeImmutableBuffer(bytes) }
+
+    /// Sends what `write` appends to the buffer.
+    func send(writing write: (inout ByteBuffer) -> Void) { write(&self.output) }
+
+    /// Encrypts all that is flushed from now on. It does nothing for a cluster without TLS.
+    ///
+    /// - Precondition: the link is connected.
+    func beginTLS() {
+        guard let tls, let channel else { return }
+        let host = self.destination.address.host
+        let handler = TLSHandler(TLSConnection(tls.context, host: tls.checks(host) ? host : nil))
+        do { try channel.pipeline.syncOperations.addHandler(handler, position: .first) } catch {
+            self.end(wasConnected: true)
         }
     }
 
@@ -66,19 +98,19 @@ final class NodeLink: ChannelInboundHandler {
 
     // MARK: Connecting
 
-    private func connect(tls: ClientTLS?, on loop: any EventLoop) {
+    private func connect(encrypting encryption: Encryption, on loop: any EventLoop) {
         let bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(Self.connectTimeout)
             .channelOption(.socketOption(.so_keepalive), value: 1)
             .channelOption(Self.tcpOption(TCP_KEEPIDLE), value: Self.keepAliveSeconds)
             .channelOption(Self.tcpOption(TCP_KEEPINTVL), value: Self.keepAliveSeconds)
             .channelOption(Self.tcpOption(TCP_KEEPCNT), value: 3)
-        let address = try? SocketAddress(ipAddress: self.node.host, port: self.node.port)
-        let connected =
-            address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: self.node.host, port: self.node.port)
+        let (host, port) = (self.destination.address.host, self.destination.address.port)
+        let address = try? SocketAddress(ipAddress: host, port: port)
+        let connected = address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: host, port: port)
         connected.assumeIsolated().whenComplete { result in
             switch result {
-            case .success(let channel): self.adopt(channel, tls: tls)
+            case .success(let channel): self.adopt(channel, encrypting: encryption)
             case .failure: self.end(wasConnected: false)
             }
         }
@@ -88,15 +120,12 @@ final class NodeLink: ChannelInboundHandler {
         ChannelOptions.Types.SocketOption(level: .tcp, name: NIOBSDSocket.Option(rawValue: option))
     }
 
-    private func adopt(_ channel: any Channel, tls: ClientTLS?) {
+    private func adopt(_ channel: any Channel, encrypting encryption: Encryption) {
         guard self.delegate != nil else { return channel.close(promise: nil) }
         self.channel = channel
         do {
-            if let tls {
-                let connection = TLSConnection(tls.context, host: tls.checks(self.node.host) ? self.node.host : nil)
-                try channel.pipeline.syncOperations.addHandler(TLSHandler(connection))
-            }
             try channel.pipeline.syncOperations.addHandler(self)
+            if encryption == .atOnce { self.beginTLS() }
             self.flush()
         } catch {
             self.end(wasConnected: true)

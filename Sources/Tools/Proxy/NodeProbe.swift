@@ -1,3 +1,4 @@
+import AdminAPI
 import ByteText
 import Client
 import DequeModule
@@ -8,11 +9,11 @@ import Replication
 /// Asks one node again and again whether it serves. A node that stops, or is cut off, closes this connection.
 final class NodeProbe: NodeLinkDelegate {
     private enum Question {
-        case greeting, login, space, nodes
+        case greeting, login, health, survey
     }
 
     private static let interval = Nanoseconds.milliseconds(80)
-    private static let listingInterval = Nanoseconds.seconds(5)
+    private static let surveyInterval = Nanoseconds.seconds(1)
     /// Nodes slow down the logins of an address that keeps giving a wrong password.
     private static let pauseAfterRefusal = Nanoseconds.seconds(5)
     /// After so long without a reply, the connection itself may be dead.
@@ -21,13 +22,17 @@ final class NodeProbe: NodeLinkDelegate {
     let node: HostPort
     /// The other nodes, as this one lists them while it answers.
     private(set) var peers: [HostPort] = []
+    /// The node's own ports, as it has listed them last.
+    private var listeners: [ProxyService: HostPort] = [:]
+    /// The names of the spaces that it leads, while it answers.
+    private(set) var ledSpaces: Set<String> = []
     private unowned let watch: NodeWatch
     private var link: NodeLink?
     private var scanner = ReplyScanner()
     private var questions: Deque<Question> = []
     private var askedAt = Instant(nanoseconds: 0)
     private var nextQuestionAt = Instant(nanoseconds: 0)
-    private var nextListingAt = Instant(nanoseconds: 0)
+    private var nextSurveyAt = Instant(nanoseconds: 0)
     private var lastRefusal: String?
 
     init(of node: HostPort, for watch: NodeWatch) {
@@ -35,22 +40,26 @@ final class NodeProbe: NodeLinkDelegate {
         self.watch = watch
     }
 
+    /// Nil if the node has no such listener that this machine can reach, or has not said so yet.
+    func address(for service: ProxyService) -> HostPort? { service == .redis ? self.node : self.listeners[service] }
+
     func tick(now: Instant) {
         if !self.questions.isEmpty, now - self.askedAt > Self.patience { self.fail(isAlive: false) }
         guard self.questions.isEmpty, now >= self.nextQuestionAt else { return }
         self.askedAt = now
         self.nextQuestionAt = now + Self.interval
         if self.link == nil {
-            self.link = NodeLink(to: self.node, tls: self.watch.access.tls, on: self.watch.loop, delegate: self)
+            self.link = NodeLink(to: Destination(node: self.node, address: self.node), of: self.watch, delegate: self)
             self.ask(.greeting, ProxyRequest.greeting.words)
             if let login = self.watch.access.login.request { self.ask(.login, login) }
-            self.nextListingAt = now
+            self.nextSurveyAt = now
         }
-        self.ask(.space, ProxyRequest.space.words)
-        if now >= self.nextListingAt {
-            self.nextListingAt = now + Self.listingInterval
-            self.ask(.nodes, ProxyRequest.nodes.words)
+        // The survey comes first, so that a node's ports are known once it counts as well.
+        if now >= self.nextSurveyAt {
+            self.nextSurveyAt = now + Self.surveyInterval
+            self.ask(.survey, ProxyRequest.survey.words)
         }
+        self.ask(.health, ProxyRequest.health.words)
         self.link?.flush()
     }
 
@@ -62,12 +71,13 @@ final class NodeProbe: NodeLinkDelegate {
 
     private func ask(_ question: Question, _ words: RequestWords) {
         self.questions.append(question)
-        self.link?.send(words)
+        self.link?.send(request: words)
     }
 
     private func fail(isAlive: Bool) {
         self.stop()
         self.peers = []
+        self.ledSpaces = []
         self.watch.noteFailure(of: self.node, isAlive: isAlive)
     }
 
@@ -77,13 +87,37 @@ final class NodeProbe: NodeLinkDelegate {
         }
         switch question {
         case .greeting, .login: break
-        case .space:
+        case .health:
             self.lastRefusal = nil
             self.watch.noteServing(self.node)
-        case .nodes:
-            self.peers = reply.replyText.fields(" ").compactMap { HostPort($0) }.filter { !$0.isWildcard }
-            self.watch.followNodes()
+        case .survey:
+            guard let survey = AdminJSON.decode(NodeSurvey.self, from: reply.bulkText) else {
+                return self.refused("the proxy does not understand its survey")
+            }
+            self.follow(survey)
         }
+    }
+
+    private func follow(_ survey: NodeSurvey) {
+        self.peers = survey.peers.compactMap { HostPort($0) }.filter { !$0.isWildcard }
+        self.ledSpaces = Set(survey.spaces.filter(\.isLedHere).map(\.name))
+        for service in ProxyService.allCases {
+            self.listeners[service] = survey.listeners[service.rawValue].flatMap(self.address(ofListener:))
+        }
+        self.watch.followNodes()
+    }
+
+    private func address(ofListener text: String) -> HostPort? {
+        guard var address = HostPort(text) else { return nil }
+        // Another machine's loopback address would lead to whatever listens on this machine.
+        if address.isLoopback, !self.node.isLoopback { return nil }
+        if address.isWildcard || address.host == "*" { address.host = self.node.host }
+        return address
+    }
+
+    private func takeStoppingNotice() {
+        self.stop()
+        self.watch.noteStopping(self.node)
     }
 
     private func refused(_ reason: String) {
@@ -99,8 +133,9 @@ final class NodeProbe: NodeLinkDelegate {
     func received(_ bytes: ByteBuffer) {
         bytes.withUnsafeReadableBytes { self.scanner.append($0) }
         do {
-            while let reply = try self.scanner.next(), let question = self.questions.popFirst() {
-                self.take(reply, to: question)
+            while let reply = try self.scanner.next() {
+                guard reply != ProxyRequest.stoppingNotice else { return self.takeStoppingNotice() }
+                if let question = self.questions.popFirst() { self.take(reply, to: question) }
             }
         } catch {
             self.refused("it does not speak the Redis protocol")

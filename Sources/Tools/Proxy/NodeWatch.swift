@@ -42,6 +42,36 @@ final class NodeWatch {
         self.announceChange()
     }
 
+    // MARK: For clients
+
+    /// Where a client's next link goes. Nil while no node is known to have a listener for the service.
+    ///
+    /// - Parameter space: the name of the client's space, if it is known. Its leader's node is preferred.
+    /// - Parameter last: the node of the client's last link, which has ended.
+    func destination(for service: ProxyService, space: String?, after last: HostPort?) -> Destination? {
+        let leader = space.flatMap(self.leader(of:))
+        let node = self.choice.node(after: last, preferring: leader) { self.address(of: $0, for: service) != nil }
+        guard let node, let address = self.address(of: node, for: service) else { return nil }
+        return Destination(node: node, address: address)
+    }
+
+    /// Nil if the node has no listener for the service, or has not answered yet.
+    func address(of node: HostPort, for service: ProxyService) -> HostPort? {
+        self.probes.first { $0.node == node }?.address(for: service)
+    }
+
+    /// The node that is well, and has said within the last second that it leads the space.
+    func leader(of space: String) -> HostPort? {
+        self.probes.first { $0.ledSpaces.contains(space) && self.choice.isWell($0.node) }?.node
+    }
+
+    // MARK: From the probes
+
+    func noteStopping(_ node: HostPort) {
+        self.choice.noteStopping(node)
+        self.announceChange()
+    }
+
     func noteServing(_ node: HostPort) {
         self.choice.noteServing(node)
         self.announceChange()

@@ -5,6 +5,17 @@ import Platform
 package import RedisProxy
 import TLS
 
+/// Where the proxy is told to listen, by a flag or by its file.
+package enum ListenSetting: Equatable, Sendable {
+    case off
+    case at(HostPort)
+
+    package init?(_ text: String) {
+        guard let setting = text == "off" ? .off : HostPort(text).map(Self.at) else { return nil }
+        self = setting
+    }
+}
+
 /// What `kintsugi connect --proxy` writes and `kintsugi proxy` reads: lines of `name: value`, and then the nodes'
 /// certificate authority in PEM form if they want TLS.
 package struct ProxyFile: Sendable {
@@ -22,6 +33,15 @@ package struct ProxyFile: Sendable {
     package var authority: String?
     /// False if the authority signs for nothing but the cluster's nodes, whose certificates then need not name their hosts.
     package var checksHosts: Bool
+    /// The name of each protocol's default space. It is missing if the user has no space of that kind.
+    package var spaces: [ProxyService: String] = [:]
+    /// The user's S3 key, with which local clients sign.
+    package var accessKey: String?
+    package var secretKey: String?
+    package var region: String?
+    /// Only an operator writes these. They count when the proxy starts.
+    package private(set) var listeners: [ProxyService: ListenSetting] = [:]
+    package private(set) var httpListen: ListenSetting?
 
     package init(nodes: [HostPort], login: ProxyLogin, authority: String?, checksHosts: Bool) {
         self.nodes = nodes
@@ -30,11 +50,25 @@ package struct ProxyFile: Sendable {
         self.checksHosts = checksHosts
     }
 
+    /// Whether the file asks for a listener. One that names no space at all serves Redis.
+    package func serves(_ service: ProxyService) -> Bool {
+        if let setting = self.listeners[service] { return setting != .off }
+        return self.spaces[service] != nil || self.spaces.isEmpty && service == .redis
+    }
+
     package var text: String {
         var lines = ["# For `kintsugi proxy`. Only its owner may be able to read this file."]
         lines.append("nodes: " + self.nodes.map(\.text).joined(separator: ","))
         if let user = self.login.user { lines.append("user: \(user)") }
         if let password = self.login.password { lines.append("password: \(password)") }
+        for service in ProxyService.allCases {
+            guard let space = self.spaces[service] else { continue }
+            lines.append("\(service.spaceNoun): \(space)")
+            lines.append("# \(service.rawValue)-listen: 127.0.0.1:\(service.standardPort)")
+        }
+        if let accessKey { lines.append("access-key: \(accessKey)") }
+        if let secretKey { lines.append("secret-key: \(secretKey)") }
+        if let region { lines.append("region: \(region)") }
         if let authority {
             lines.append("check-hosts: \(self.checksHosts)")
             lines += authority.lines.drop { !$0.hasPrefix(Self.certificateStart) }
@@ -71,9 +105,25 @@ package struct ProxyFile: Sendable {
         case "check-hosts":
             guard let checksHosts = Bool(value.trimmed) else { return false }
             self.checksHosts = checksHosts
-        default: return false
+        case "access-key": self.accessKey = value.trimmed
+        case "secret-key": self.secretKey = value.trimmed
+        case "region": self.region = value.trimmed
+        case "http-listen":
+            self.httpListen = ListenSetting(value.trimmed)
+            return self.httpListen != nil
+        default: return self.followService(name, value.trimmed)
         }
         return true
+    }
+
+    private mutating func followService(_ name: String, _ value: String) -> Bool {
+        if let service = ProxyService.allCases.first(where: { $0.spaceNoun == name }) {
+            self.spaces[service] = value
+            return !value.isEmpty
+        }
+        guard let service = name.removing(suffix: "-listen").flatMap(ProxyService.init) else { return false }
+        self.listeners[service] = ListenSetting(value)
+        return self.listeners[service] != nil
     }
 
     // MARK: On the disk
@@ -101,14 +151,15 @@ package struct ProxyFile: Sendable {
 
 /// How the proxy reaches its cluster.
 package struct ClusterAccess: Sendable {
-    package let nodes: [HostPort]
-    package let login: ProxyLogin
+    package let file: ProxyFile
     let tls: ClientTLS?
+
+    var nodes: [HostPort] { self.file.nodes }
+    var login: ProxyLogin { self.file.login }
 
     package init(fileAt path: String) throws(ProxyFile.Unusable) {
         let file = try ProxyFile(at: path)
-        self.nodes = file.nodes
-        self.login = file.login
+        self.file = file
         do {
             // OpenSSL passes over the lines before the certificates.
             let context = file.authority == nil ? nil : try TLSContext.client(trusting: [path])

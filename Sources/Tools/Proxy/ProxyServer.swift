@@ -20,8 +20,8 @@ package struct RunningProxy: Sendable {
     }
 
     /// - Returns: the port, which the system chooses if the address has 0.
-    package func listenForRedis(at address: HostPort) throws -> Int {
-        try self.loop.flatSubmit { self.server.value.listenForRedis(at: address) }.wait()
+    package func listen(for service: ProxyService, at address: HostPort) throws -> Int {
+        try self.loop.flatSubmit { self.server.value.listen(for: service, at: address) }.wait()
     }
 
     /// For `/readyz` and `/metrics`.
@@ -39,17 +39,14 @@ package struct RunningProxy: Sendable {
 final class ProxyServer {
     /// Each takes two descriptors, and a lane in each cache that it writes to.
     private static let maxClients = 4000
-    /// With so many bytes of replies unread, the proxy stops reading from the node. Clients may send a whole pipeline before
-    /// they read.
-    private static let maxUnreadBytes = 128 << 20
     private static let tickInterval = TimeAmount.milliseconds(20)
     private static let longestDrain = TimeAmount.seconds(10)
 
     let nodes: NodeWatch
     private let loop: any EventLoop
-    private var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
+    var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
     private var listeners: [any Channel] = []
-    private var clients: [ObjectIdentifier: RedisClientConnection] = [:]
+    private var clients: [ObjectIdentifier: any ProxyClient] = [:]
     private var moveCount = 0
     private var whenDrained: EventLoopPromise<Void>?
 
@@ -83,16 +80,13 @@ final class ProxyServer {
 
     // MARK: Listeners
 
-    func listenForRedis(at address: HostPort) -> EventLoopFuture<Int> {
+    func listen(for service: ProxyService, at address: HostPort) -> EventLoopFuture<Int> {
         let bound = NIOLoopBound(self, eventLoop: self.loop)
         let bootstrap = ServerBootstrap(group: self.loop)
             .serverChannelOption(.backlog, value: 4096)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            .childChannelOption(
-                .writeBufferWaterMark, value: .init(low: Self.maxUnreadBytes / 2, high: Self.maxUnreadBytes)
-            )
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
+                channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel, for: service) }
             }
         return self.bind(bootstrap, to: address)
     }
@@ -120,22 +114,34 @@ final class ProxyServer {
 
     // MARK: Clients
 
-    private func accept(_ channel: any Channel) throws {
+    private func accept(_ channel: any Channel, for service: ProxyService) throws {
         guard self.clients.count < Self.maxClients, self.whenDrained == nil else {
-            let refusal = ByteBuffer(string: "-ERR max number of clients reached\r\n")
+            let refusal = ByteBuffer(string: service == .redis ? "-ERR max number of clients reached\r\n" : "")
             return channel.writeAndFlush(refusal).whenComplete { _ in channel.close(promise: nil) }
         }
-        let session = RedisSession(login: self.nodes.access.login, lane: self.lanes.take())
-        let client = RedisClientConnection(of: self, session: session)
-        try channel.pipeline.syncOperations.addHandler(client)
+        guard let client = try self.addHandlers(to: channel, for: service) else { return channel.close(promise: nil) }
         self.clients[ObjectIdentifier(client)] = client
     }
 
+    /// Each service sets up its accepted channels here.
+    private func addHandlers(to channel: any Channel, for service: ProxyService) throws -> (any ProxyClient)? {
+        switch service {
+        case .redis:
+            return try RedisClientConnection.serve(channel, for: self)
+
+        case .postgres:
+            return nil
+
+        case .s3:
+            return nil
+        }
+    }
+
+    /// Counts an attempt to move a client to another node.
     func noteMove() { self.moveCount += 1 }
 
-    func closed(_ client: RedisClientConnection, lane: Lane) {
+    func closed(_ client: any ProxyClient) {
         self.clients[ObjectIdentifier(client)] = nil
-        self.lanes.giveBack(lane)
         if self.clients.isEmpty { self.whenDrained?.succeed() }
     }
 

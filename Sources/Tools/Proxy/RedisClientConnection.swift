@@ -6,9 +6,13 @@ import RedisServer
 import Replication
 
 /// A local Redis client's connection. It feeds a `RedisSession`, and carries out its effects.
-final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate {
+final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyClient {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
+
+    /// With so many bytes of replies unread, the proxy stops reading from the node. Clients may send a whole pipeline before
+    /// they read.
+    private static let maxUnreadBytes = 128 << 20
 
     private let proxy: ProxyServer
     private var session: RedisSession
@@ -25,9 +29,17 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate {
     /// The reply to a request that could not be parsed. It follows those to all earlier ones.
     private var protocolError: [UInt8] = []
 
-    init(of proxy: ProxyServer, session: RedisSession) {
+    private init(of proxy: ProxyServer) {
         self.proxy = proxy
-        self.session = session
+        self.session = RedisSession(login: proxy.nodes.access.login, lane: proxy.lanes.take())
+    }
+
+    static func serve(_ channel: any Channel, for proxy: ProxyServer) throws -> RedisClientConnection {
+        let marks = ChannelOptions.Types.WriteBufferWaterMark(low: Self.maxUnreadBytes / 2, high: Self.maxUnreadBytes)
+        try channel.syncOptions?.setOption(.writeBufferWaterMark, value: marks)
+        let client = RedisClientConnection(of: proxy)
+        try channel.pipeline.syncOperations.addHandler(client)
+        return client
     }
 
     // MARK: From the proxy
@@ -78,7 +90,8 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate {
         self.isClosing = true
         self.context = nil
         self.link.take()?.close()
-        self.proxy.closed(self, lane: self.session.lane)
+        self.proxy.lanes.giveBack(self.session.lane)
+        self.proxy.closed(self)
     }
 
     // MARK: From the node
@@ -151,7 +164,7 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate {
         for effect in self.session.takeEffects() {
             switch effect {
             case .connect: self.openLink()
-            case .send(let words): self.link?.send(words)
+            case .send(let words): self.link?.send(request: words)
             case .endSending: self.link?.endSending()
             case .disconnect:
                 self.link.take()?.close()
@@ -169,7 +182,7 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate {
         let node = nodes.choice.node(after: self.lastNode)
         if self.lastNode != nil { self.proxy.noteMove() }
         self.lastNode = node
-        self.link = NodeLink(to: node, tls: nodes.access.tls, on: nodes.loop, delegate: self)
+        self.link = NodeLink(to: Destination(node: node, address: node), of: nodes, delegate: self)
     }
 
     private func flush() {

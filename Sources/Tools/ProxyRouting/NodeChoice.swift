@@ -13,6 +13,8 @@ package struct NodeChoice<Node: Equatable> {
         var hasServed = false
         /// Its last connection has ended, or could not be made.
         var hasFailed = false
+        /// It has announced a planned stop, and has not served since.
+        var isStopping = false
 
         var isSuspected: Bool { self.hasFailed || self.silence > Limits.patience(afterGap: self.longestGap) }
         var isWell: Bool { self.hasServed && !self.isSuspected }
@@ -55,6 +57,7 @@ package struct NodeChoice<Node: Equatable> {
             watch.silence = 0
             watch.hasServed = true
             watch.hasFailed = false
+            watch.isStopping = false
         }
     }
 
@@ -66,19 +69,45 @@ package struct NodeChoice<Node: Equatable> {
         }
     }
 
+    /// The node takes no new links, but answers what it has been asked.
+    package mutating func noteStopping(_ node: Node) {
+        self.change(node) { watch in
+            watch.hasFailed = true
+            watch.isStopping = true
+            watch.silence = 0
+        }
+    }
+
+    /// A client of such a node moves as soon as it is between two requests.
+    package func isStopping(_ node: Node) -> Bool { self.watch(of: node)?.isStopping ?? false }
+
     /// The node for a client's next link.
     ///
     /// - Parameter last: the node of its last link, which has ended. It may serve other spaces, and yet not this client's.
-    package func node(after last: Node?) -> Node {
-        guard let last, let at = self.watches.firstIndex(where: { $0.node == last }) else { return self.current }
-        let others = self.watches[(at + 1)...] + self.watches[..<at]
-        if let well = others.first(where: \.isWell) { return well.node }
-        return self.watches[at].isWell ? last : others.first?.node ?? last
+    /// - Parameter leader: the node that leads the client's space, if that is known.
+    /// - Parameter isEligible: false for a node that has no listener for the client's protocol.
+    /// - Returns: nil if no node is eligible.
+    package func node(after last: Node?, preferring leader: Node? = nil, where isEligible: (Node) -> Bool) -> Node? {
+        let candidates = self.nodesInTurn(after: last).filter(isEligible)
+        if let leader, leader != last, candidates.contains(leader), self.isWell(leader) { return leader }
+        return candidates.first(where: self.isWell) ?? candidates.first
+    }
+
+    /// The node for the next link of a client that any node can serve.
+    package func node(after last: Node?) -> Node { self.node(after: last) { _ in true } ?? self.current }
+
+    /// All nodes, ending with `last`. Without that, they begin with the current one.
+    private func nodesInTurn(after last: Node?) -> [Node] {
+        let nodes = self.watches.map(\.node)
+        let afterLast = last.flatMap(nodes.firstIndex).map { $0 + 1 }
+        let start = afterLast ?? nodes.firstIndex(of: self.current) ?? 0
+        return Array(nodes[start...] + nodes[..<start])
     }
 
     /// Whether the links to a node are to be closed. If all nodes seem slow, the fault is more likely here.
     package func shouldLeave(_ node: Node) -> Bool {
         guard let watch = self.watch(of: node), watch.isSuspected else { return false }
+        if watch.isStopping, watch.silence <= Limits.longestPatience { return false }
         return self.wellCount > 0 || watch.silence > Limits.longestSilence
     }
 

@@ -1,9 +1,10 @@
 """`kintsugi connect --proxy`, and how `kintsugi proxy` starts, reloads and stops."""
 
+import json
+import re
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -12,23 +13,12 @@ import redis
 from harness.local import LocalCluster
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy
-from harness.testing import BINARY, PASSWORD, PORT, refusal, space
-
-PROXY_PORT = PORT + 900
+from harness.testing import BINARY, PASSWORD, PORT, PROXY_PORT, refusal, space
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(BINARY, tmp_path_factory.mktemp("command"), PORT) as cluster:
-        cluster.require_password(PASSWORD)
-        cluster.start(*NODES)
-        yield cluster
-
-
-@pytest.fixture
-def file(cluster: Cluster, tmp_path: Path) -> Path:
-    cluster.say("connect", "--proxy", "--output", str(tmp_path / "proxy.conf"))
-    return tmp_path / "proxy.conf"
+def listeners() -> tuple[str, ...]:
+    return ("postgres", "s3")
 
 
 def run_proxy(*words: object) -> subprocess.CompletedProcess[str]:
@@ -36,9 +26,9 @@ def run_proxy(*words: object) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=TIMEOUT, check=False)
 
 
-def add_user(cluster: Cluster, name: str, right: str, folder: Path) -> tuple[Path, str]:
-    """A user with a cache of the same name. Returns the proxy's file, and the password."""
-    space(cluster, f"create {name}")
+def add_user(cluster: Cluster, name: str, right: str, folder: Path, kind: str = "cache") -> tuple[Path, str]:
+    """A user with a space of the same name. Returns the proxy's file, and the password."""
+    space(cluster, f"create {name} --kind {kind}")
     password = cluster.ask("user", "add", name, "--space", name, "--can", right)["password"]
     (folder / "password").write_text(password)
     login = ["--user", name, "--password-file", str(folder / "password"), "--connect", cluster.address(1, "redis")]
@@ -49,6 +39,35 @@ def add_user(cluster: Cluster, name: str, right: str, folder: Path) -> tuple[Pat
 def test_a_command_gets_the_url_and_gives_its_exit_code(file: Path) -> None:
     program = "import os, redis, sys; sys.exit(redis.from_url(os.environ['REDIS_URL']).incrby('code', 7))"
     assert run_proxy(file, "--", sys.executable, "-c", program).returncode == 7
+
+
+def environment_of_a_command(file: Path) -> dict[str, str]:
+    done = run_proxy(file, "--", sys.executable, "-c", "import json, os; print(json.dumps(dict(os.environ)))")
+    return {name: value for name, value in json.loads(done.stdout).items() if ENVIRONMENT.get(name) != value}
+
+
+def test_a_user_without_a_cache_gets_only_its_own_protocol(cluster: Cluster, tmp_path: Path) -> None:
+    file, password = add_user(cluster, "orders", "write", tmp_path, "database")
+    variables = environment_of_a_command(file)
+    assert re.fullmatch(
+        rf"postgresql://orders:{password}@{HOST}:\d+/orders\?sslmode=disable", variables["DATABASE_URL"]
+    )
+    assert not {"REDIS_URL", "AWS_ENDPOINT_URL"} & set(variables)
+
+    file, _ = add_user(cluster, "photos", "write", tmp_path, "files")
+    variables = environment_of_a_command(file)
+    users = {each["user"]: each for each in cluster.ask("user", "list")["users"]}
+    assert (variables["S3_BUCKET"], [variables["AWS_ACCESS_KEY_ID"]]) == ("photos", users["photos"]["access_keys"])
+    assert not {"REDIS_URL", "DATABASE_URL"} & set(variables)
+    with Proxy(BINARY, file, PROXY_PORT) as proxy:
+        eventually("all nodes", lambda: proxy.metric("serving_nodes") == len(NODES))
+
+
+def test_a_port_of_the_file_that_is_taken_is_an_error(file: Path) -> None:
+    with socket.create_server((HOST, PROXY_PORT)):
+        file.write_text(f"{file.read_text()}redis-listen: {HOST}:{PROXY_PORT}\npostgres-listen: off\ns3-listen: off\n")
+        refused = run_proxy(file)
+    assert (refused.returncode, "--redis-listen" in refused.stderr) == (69, True)
 
 
 def test_a_command_gets_the_proxys_signals(file: Path) -> None:
@@ -118,7 +137,7 @@ def test_a_client_that_ends_with_nonsense_gets_its_earlier_replies(file: Path) -
 def test_it_starts_without_a_node_reloads_learns_the_others_and_drains(cluster: Cluster, tmp_path: Path) -> None:
     file = tmp_path / "proxy.conf"
     file.touch(0o600)
-    file.write_text(f"nodes: {HOST}:{PROXY_PORT + 2}\npassword: {PASSWORD}\n")
+    file.write_text(f"nodes: {HOST}:{PROXY_PORT + 9}\npassword: {PASSWORD}\n")
     with Proxy(BINARY, file, PROXY_PORT, PASSWORD) as proxy:
         assert proxy.get("/readyz")[0] == 503
         waiting = socket.create_connection((HOST, PROXY_PORT), TIMEOUT)

@@ -2,10 +2,9 @@
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -15,7 +14,7 @@ import redis
 from harness.nodes import NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy
 from harness.sickness import stopped
-from harness.testing import BINARY, PASSWORD, PORT, space
+from harness.testing import space
 
 # A worker that has this job stops.
 LAST_JOB = b"last"
@@ -110,21 +109,6 @@ class Application:
         assert sorted(map(int, self._done)) == list(range(1, self._rounds["_push"] + 1))
         for messages in filter(None, self._heard):
             assert messages == list(range(messages[0], messages[-1] + 1))
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with Cluster(BINARY, tmp_path_factory.mktemp("faults"), PORT) as cluster:
-        cluster.require_password(PASSWORD)
-        cluster.start(*NODES)
-        yield cluster
-
-
-@pytest.fixture
-def proxy(cluster: Cluster, tmp_path: Path) -> Iterator[Proxy]:
-    cluster.say("connect", "--proxy", "--output", str(tmp_path / "proxy.conf"))
-    with Proxy(BINARY, tmp_path / "proxy.conf", PORT + 900, PASSWORD) as proxy:
-        yield proxy
 
 
 def used_node(cluster: Cluster, proxy: Proxy) -> int:

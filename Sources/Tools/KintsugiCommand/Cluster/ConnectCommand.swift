@@ -21,7 +21,7 @@ struct ConnectCommand: ParsableCommand {
                 --user shop --password-file shop.password
             """)
 
-    @Argument(help: "The space's name.") var name = ""
+    @Argument(help: "The space's name. With --proxy, it becomes the default of its protocol.") var name = ""
     @Flag(help: "Print a whole configuration for HAProxy instead, which serves all spaces.") var haproxy = false
     @Flag(help: "Write a file for `kintsugi proxy` instead, with the nodes, their authority and the user's login.")
     var proxy = false
@@ -40,7 +40,7 @@ struct ConnectCommand: ParsableCommand {
         var variables: [String: String]
     }
 
-    private var user: String { self.target.user ?? Account.defaultName }
+    var user: String { self.target.user ?? Account.defaultName }
 
     func validate() throws {
         guard self.proxy == (self.output != nil) else { throw ValidationError("--proxy and --output go together.") }
@@ -50,8 +50,8 @@ struct ConnectCommand: ParsableCommand {
     }
 
     private func validateProxy() throws {
-        guard self.name.isEmpty, !self.haproxy, !self.target.json, self.caFile == nil else {
-            throw ValidationError("--proxy serves all caches, and takes no space, --haproxy, --ca-file or --json.")
+        guard !self.haproxy, !self.target.json, self.caFile == nil else {
+            throw ValidationError("--proxy takes no --haproxy, --ca-file or --json.")
         }
         guard self.target.trust.certificate == nil else {
             throw ValidationError("The proxy cannot show a client certificate.")
@@ -64,7 +64,7 @@ struct ConnectCommand: ParsableCommand {
         let addresses = ClientAddresses(nodes: nodes, statuses: view.statuses())
         if let output {
             let redis = addresses.all(for: "redis")
-            return try self.writeProxyFile(to: output, nodes: redis, access: view.access, isUser: isUser)
+            return try self.writeProxyFile(to: output, nodes: redis, view: &view, isUser: isUser)
         }
         let authority = view.access.tls.map { _ in self.caFile ?? self.target.trust.authority ?? "ca.pem" }
         if self.haproxy {

@@ -5,16 +5,18 @@ import Dispatch
 import Glibc
 import Platform
 import Proxy
-import RedisProxy
 import Terminal
 
 struct ProxyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "proxy",
-        abstract: "Serve Redis clients on this machine, and keep their connections open while nodes fail.",
+        abstract:
+            "Serve Redis, PostgreSQL and S3 clients on this machine, and keep their connections open while nodes fail.",
         discussion: """
-            Clients give the password of the file's user. SIGHUP reloads the file. With a command, the proxy takes a \
-            free port, sets REDIS_URL, passes signals on, and exits with the command's code.
+            Clients give the password or the S3 key of the file's user. The proxy listens for each protocol for which \
+            the file names a space. The file can have the addresses too, as in `redis-listen: off`. SIGHUP reloads the \
+            rest of it. With a command, the proxy takes free ports, sets REDIS_URL, DATABASE_URL and the AWS variables, \
+            passes signals on, and exits with the command's code.
               kintsugi connect --proxy --output shop.conf \\
                 --user shop --password-file shop.password
               kintsugi proxy shop.conf
@@ -25,34 +27,38 @@ struct ProxyCommand: ParsableCommand {
     @Argument(parsing: .postTerminator, help: "A program to run, and its arguments.") var command: [String] = []
     @Option(help: ArgumentHelp("Where Redis clients connect. Default: port 6379 on loopback.", valueName: "host:port"))
     var redisListen: String?
+    @Option(help: ArgumentHelp("Where SQL clients connect. Default: port 5432 on loopback.", valueName: "host:port"))
+    var postgresListen: String?
+    @Option(
+        name: .customLong("s3-listen"),
+        help: ArgumentHelp("Where S3 clients connect. Default: port 9000 on loopback.", valueName: "host:port"))
+    var s3Listen: String?
     @Option(help: ArgumentHelp("Where to serve /readyz and /metrics. Default: nowhere.", valueName: "host:port"))
     var httpListen: String?
-    @Flag(help: "Let Redis clients connect from other machines. They send the password in plain text.")
+    @Flag(help: "Let clients connect from other machines. Their connections are not encrypted.")
     var allowRemote = false
 
     func validate() throws {
-        for text in [self.redisListen, self.httpListen].compactMap({ $0 }) where HostPort(text) == nil {
-            throw ValidationError("'\(text.escapedForTerminal())' is not HOST:PORT.")
-        }
-        if let address = self.redisListen.flatMap({ HostPort($0) }), !address.isLoopback, !self.allowRemote {
-            throw ValidationError("\(address.text) is no loopback address. To listen there, add --allow-remote.")
+        let flags = ProxyService.allCases.map(self.flag(for:)) + [self.httpListen]
+        for text in flags.compactMap({ $0 }) where ListenSetting(text) == nil {
+            throw ValidationError("'\(text.escapedForTerminal())' is neither HOST:PORT nor `off`.")
         }
     }
 
     func run() throws {
         let access = try Self.access(by: self.file)
         let proxy = try RunningProxy(access, log: Self.log)
-        let redis = try self.listenForRedis(proxy)
-        if let address = self.httpListen.flatMap({ HostPort($0) }) {
-            let bound = try Self.listen(at: address, by: proxy.listenForHTTP)
-            Self.log("serving /readyz and /metrics at \(bound.text)")
+        let listeners = try self.listen(proxy, as: access.file)
+        guard !listeners.isEmpty else { throw CommandFailure.configuration("All of the proxy's listeners are off.") }
+        if let address = try self.listenForHTTP(proxy, as: access.file) {
+            Self.log("serving /readyz and /metrics at \(address.text)")
         }
-        let child = self.command.isEmpty ? nil : try self.startCommand(redis: redis, login: access.login)
+        let child = self.command.isEmpty ? nil : try self.startCommand(access.file, at: listeners)
         Self.raiseDescriptorLimit()
         let stop = Signal()
         let sources = self.handleSignals(for: proxy, child: child?.id, stop: stop)
         defer { for source in sources { source.cancel() } }
-        Self.log("serving Redis clients at \(redis.text)")
+        for listener in listeners { Self.log("serving \(listener.service.title) clients at \(listener.address.text)") }
 
         let status = child?.wait()
         if status == nil { stop.wait() }
@@ -60,35 +66,12 @@ struct ProxyCommand: ParsableCommand {
         if let status { throw ExitCode(child?.exitCode ?? 128 + status & 0x7f) }
     }
 
-    @Sendable private static func log(_ line: String) { note("kintsugi proxy: \(line)") }
+    @Sendable static func log(_ line: String) { note("kintsugi proxy: \(line)") }
 
     private static func access(by path: String) throws(CommandFailure) -> ClusterAccess {
         do { return try ClusterAccess(fileAt: path) } catch {
             throw .configuration("The file \(path) cannot be used: \(error.reason).")
         }
-    }
-
-    // MARK: Listening
-
-    private func listenForRedis(_ proxy: RunningProxy) throws -> HostPort {
-        if let address = self.redisListen.flatMap({ HostPort($0) }) {
-            return try Self.listen(at: address, by: proxy.listenForRedis)
-        }
-        let port = self.command.isEmpty ? 6379 : 0
-        let first = try Self.listen(at: HostPort("127.0.0.1:\(port)")!, by: proxy.listenForRedis)
-        // Not every machine has IPv6.
-        if self.command.isEmpty, (try? proxy.listenForRedis(at: HostPort("[::1]:\(port)")!)) == nil {
-            Self.log("cannot listen at [::1]:\(port), so clients have to use IPv4")
-        }
-        return first
-    }
-
-    private static func listen(at address: HostPort, by listen: (HostPort) throws -> Int) throws -> HostPort {
-        var bound = address
-        do { bound.port = try listen(address) } catch {
-            throw CommandFailure(code: 69, message: "Cannot listen at \(address.text): \(error).")
-        }
-        return bound
     }
 
     /// After the command has started, which is to keep its own limit.
@@ -102,9 +85,8 @@ struct ProxyCommand: ParsableCommand {
 
     // MARK: The command, and signals
 
-    private func startCommand(redis: HostPort, login: ProxyLogin) throws -> Subprocess {
-        let password = login.password.map { ":\(ConnectionStrings.urlEncoded($0))@" } ?? ""
-        let inherited = Subprocess.environment.filter { !$0.hasPrefix("REDIS_URL=") }
+    private func startCommand(_ file: ProxyFile, at listeners: [Listener]) throws -> Subprocess {
+        let environment = Self.environment(inheriting: Subprocess.environment, file, at: listeners)
         // A program inherits the signals that are ignored, and those that this thread blocks.
         signal(SIGPIPE) { _ in }
         var none = sigset_t()
@@ -112,7 +94,7 @@ struct ProxyCommand: ParsableCommand {
         pthread_sigmask(SIG_SETMASK, &none, &blocked)
         defer { pthread_sigmask(SIG_SETMASK, &blocked, nil) }
         do {
-            return try Subprocess(self.command, environment: inherited + ["REDIS_URL=redis://\(password)\(redis.text)"])
+            return try Subprocess(self.command, environment: environment)
         } catch {
             throw CommandFailure(code: 127, message: "Cannot run \(self.command[0]): \(error.reason).")
         }

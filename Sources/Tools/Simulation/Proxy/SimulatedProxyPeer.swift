@@ -118,7 +118,7 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
             if self.options.bug == .resendsWithoutTicket { next.number = 0 }
             if self.options.bug == .keepsOneReply { next.firstAwaited = next.number }
             self.connection.announce(next)
-        case .nodes, .rewatch: self.close()
+        case .health, .survey, .rewatch: self.close()
         }
     }
 
