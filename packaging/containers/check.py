@@ -1,6 +1,6 @@
 """Runs the command lines, environments and probes of the manifests without a container engine. Usage: check.py BINARY
 
-Each node is process 1 and user 991, with a network namespace and a read-only root of its own. `make containers` runs this
+Each node or proxy is process 1 and user 991, with a network namespace and a read-only root of its own. `make containers` runs this
 as root, in namespaces that end with it.
 """
 
@@ -10,6 +10,8 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -21,6 +23,8 @@ yaml = importlib.import_module("yaml")
 HERE = Path(__file__).parent
 BINARY = Path(sys.argv[1]).absolute()
 USER = 991
+# The sidecar's number among the containers.
+PROXY = len(NODES) + 1
 PATH = "/app:/usr/sbin:/usr/bin"
 ENTER = f"""
 root=$1/root binary=$2 data=$3 secrets=$4 node=$5 scratch=$6; cd "$1"; shift 6
@@ -36,7 +40,7 @@ done
 mount --bind "$node" "$root/$data"
 mount -t tmpfs -o size=64m shm "$root/dev/shm"
 mkdir -p "$root/var/tmp"
-mount -t tmpfs scratch "$root/$scratch"
+[ -z "$scratch" ] || mount -t tmpfs scratch "$root/$scratch"
 mount -t proc proc "$root/proc"
 mount -o remount,ro "$root"
 exec chroot --userspec={USER}:{USER} "$root" "$@"
@@ -46,7 +50,7 @@ exec chroot --userspec={USER}:{USER} "$root" "$@"
 @dataclass
 class Container:
     host: str
-    arguments: list[str]
+    command: list[str]
     environment: dict[str, str]
     data: str
     secrets: str
@@ -65,13 +69,30 @@ def pod(node: int) -> Container:
     host = f"{manifest['metadata']['name']}-{index}.{spec['serviceName']}"
     requests = [container[name]["httpGet"] for name in ["livenessProbe", "readinessProbe"]]
     probes = [["curl", "-fsS", f"http://{host}:{get['port']}{get['path']}"] for get in requests]
-    return Container(host, container["args"], environment, mounts["data"], mounts["secrets"], mounts["scratch"], probes)
+    command = ["kintsugi", *container["args"]]
+    return Container(host, command, environment, mounts["data"], mounts["secrets"], mounts["scratch"], probes)
 
 
 def service(node: int) -> Container:
     name, spec = list(yaml.safe_load((HERE / "compose.yaml").read_text())["services"].items())[node - 1]
     data, probe = spec["volumes"][0].split(":")[1], spec["healthcheck"]["test"][1:]
-    return Container(name, spec["command"], spec["environment"], data, "/run/secrets", spec["volumes"][1], [probe])
+    command = ["kintsugi", *spec["command"]]
+    return Container(name, command, spec["environment"], data, "/run/secrets", spec["volumes"][1], [probe])
+
+
+def pod_sidecar() -> Container:
+    spec = yaml.safe_load((HERE / "kubernetes-proxy.yaml").read_text())["spec"]["template"]["spec"]
+    (container,) = spec["initContainers"]
+    mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
+    get = container["startupProbe"]["httpGet"]
+    probe = ["curl", "-fsS", f"http://shop:{get['port']}{get['path']}"]
+    return Container("shop", container["command"], {}, mounts["proxy-data"], mounts["proxy-secrets"], "", [probe])
+
+
+def service_sidecar() -> Container:
+    spec = yaml.safe_load((HERE / "compose.yaml").read_text())["services"]["shop-proxy"]
+    data, probe = spec["volumes"][0].split(":")[1], spec["healthcheck"]["test"][1:]
+    return Container("shop", spec["entrypoint"] + spec["command"], {}, data, "/run/secrets", "", [probe])
 
 
 def ip(*commands: str) -> None:
@@ -87,14 +108,17 @@ class Deployment:
         self.containers = dict(zip(NODES, containers, strict=True))
         self.addresses: dict[int, int] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        for name in ["root", "secrets", *map(str, NODES)]:
+        for name in ["root", "secrets", *map(str, [*NODES, PROXY])]:
             (folder / name).mkdir()
             os.chown(folder / name, 0, USER)
             (folder / name).chmod(0o2770)
         seed = subprocess.check_output([BINARY, "init", "--peers", ",".join(each.host for each in containers)])
         for name, contents in [("cluster.seed", seed), ("password", b"check")]:
-            (folder / "secrets" / name).write_bytes(contents)
-            (folder / "secrets" / name).chmod(0o440)
+            self.add_secret(name, contents)
+
+    def add_secret(self, name: str, contents: bytes) -> None:
+        (self.folder / "secrets" / name).write_bytes(contents)
+        (self.folder / "secrets" / name).chmod(0o440)
 
     def inside(self, node: int, *words: str) -> list[str]:
         container = self.containers[node]
@@ -120,7 +144,7 @@ class Deployment:
         ip(f"-n n{at} address add 10.99.0.{at}/24 dev eth0", f"-n n{at} link set eth0 up", f"-n n{at} link set lo up")
         lines = [f"10.99.0.{address} {self.containers[each].host}\n" for each, address in self.addresses.items()]
         (self.folder / "hosts").write_text("".join(lines))
-        self.processes[node] = subprocess.Popen(self.inside(node, "kintsugi", *self.containers[node].arguments))
+        self.processes[node] = subprocess.Popen(self.inside(node, *self.containers[node].command))
         eventually("the node to start", lambda: any((self.folder / str(node)).iterdir()))
 
     def await_ready(self) -> None:
@@ -135,7 +159,36 @@ class Deployment:
         ip(f"link delete v{self.addresses[node]}")
 
 
-def check(deployment: Deployment) -> None:
+def start_sidecar(deployment: Deployment, sidecar: Container) -> None:
+    """With a file that is made in a node's container, as docs/operating/containers.md says."""
+    script = """cd /var/tmp; cat > password; chmod 600 password
+        kintsugi user add shop --space default --can write --new-password-file password --dir /var/lib/kintsugi/node >&2
+        kintsugi connect --proxy --user shop --password-file password --output shop.conf --dir /var/lib/kintsugi/node >&2
+        cat shop.conf"""
+    file = subprocess.check_output(deployment.inside(1, "sh", "-ec", script), input=b"shopping", timeout=TIMEOUT)
+    deployment.add_secret("shop.conf", file)
+    deployment.containers[PROXY] = sidecar
+    deployment.start(PROXY)
+    deployment.await_ready()
+
+
+@contextmanager
+def application(deployment: Deployment) -> Iterator[Callable[[str], str]]:
+    """One connection to the sidecar, which is never opened again. Yields a function that returns a command's reply."""
+    relay = 'exec 3<>/dev/tcp/127.0.0.1/6379; while read -r line; do echo "$line" >&3; read -rt 120 line <&3; echo "$line"; done'
+    command = deployment.inside(PROXY, "bash", "-ec", relay)
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+
+        def call(line: str) -> str:
+            assert process.stdin and process.stdout
+            print(line, file=process.stdin, flush=True)
+            return str(process.stdout.readline().strip())
+
+        assert call("AUTH shopping") == "+OK"
+        yield call
+
+
+def check(deployment: Deployment, sidecar: Container) -> None:
     redis = ["env", "REDISCLI_AUTH=check", "redis-cli", "-p", "7001"]
     psql = [
         "env",
@@ -157,13 +210,17 @@ def check(deployment: Deployment) -> None:
     upload = f"""eval "$(kintsugi files env {directory})"; head -c 200000 /dev/zero | curl -fsS -XPUT --data-binary @- \
         --aws-sigv4 aws:amz:any:s3 -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
         -H x-amz-content-sha256:UNSIGNED-PAYLOAD "$AWS_ENDPOINT_URL/my-files/object" """
-    for node in NODES:
-        deployment.stop(node)
-        deployment.start(node)
-        deployment.await_ready()
-        assert deployment.run(node, *redis, "incr", "restarts") == f"{node}\n"
-        deployment.run(node, "bash", "-ec", upload)
-        assert deployment.run(node, *psql, f"create table t{node} ()") == "CREATE TABLE\n"
+    start_sidecar(deployment, sidecar)
+    with application(deployment) as call:
+        for node in NODES:
+            deployment.stop(node)
+            assert call("INCR orders") == f":{node}"
+            deployment.start(node)
+            deployment.await_ready()
+            assert deployment.run(node, *redis, "incr", "restarts") == f"{node}\n"
+            deployment.run(node, "bash", "-ec", upload)
+            assert deployment.run(node, *psql, f"create table t{node} ()") == "CREATE TABLE\n"
+    deployment.stop(PROXY)
     assert ":7801 " in deployment.run(1, "ss", "--listening", "--tcp", "--numeric")
     deployment.run(1, "kintsugi", "backup", "create", "/var/lib/kintsugi/backups", directory)
     deployment.run(1, "mktemp", "--directory", "--tmpdir=/var/tmp")
@@ -176,10 +233,10 @@ def main() -> None:
     os.umask(0o022)
     subprocess.run(["mount", "-t", "tmpfs", "run", "/run"], check=True)
     ip("link add pods up type bridge")
-    for describe in [pod, service]:
+    for describe, sidecar in [(pod, pod_sidecar()), (service, service_sidecar())]:
         with tempfile.TemporaryDirectory() as folder:
-            check(Deployment(Path(folder), [describe(node) for node in NODES]))
-    print("both manifests serve, and survive a rolling restart with new addresses")
+            check(Deployment(Path(folder), [describe(node) for node in NODES]), sidecar)
+    print("both manifests serve, and they and their sidecars survive a rolling restart with new addresses")
 
 
 if __name__ == "__main__":

@@ -48,8 +48,48 @@ services:
     volumes: ["data-3:/var/lib/kintsugi", /var/tmp]
     ports: ["127.0.0.1:7003:7001", "127.0.0.1:7203:7201", "127.0.0.1:7303:7301", "127.0.0.1:7403:7401"]
 
-volumes: {data-1: {}, data-2: {}, data-3: {}}
+  # An application with the proxy as its sidecar: `docker compose --profile shop up`. The two share the loopback of a third
+  # container, so that either can restart alone.
+  shop-network:
+    profiles: [shop]
+    image: kintsugi:0.10.0
+    entrypoint: [sleep, infinity]
+    init: true
+    restart: unless-stopped
+  shop-proxy:
+    profiles: [shop]
+    image: kintsugi:0.10.0
+    network_mode: service:shop-network
+    # The proxy refuses a file that others can read, so it gets a copy of the secret.
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        install -m 600 /run/secrets/shop.conf /var/lib/kintsugi/shop.conf
+        exec kintsugi proxy /var/lib/kintsugi/shop.conf --http-listen=127.0.0.1:7400
+    command: []
+    secrets: [shop.conf]
+    volumes: ["shop-proxy:/var/lib/kintsugi"]
+    healthcheck:
+      test: [CMD, curl, -fs, "http://127.0.0.1:7400/readyz"]
+      interval: 10s
+    restart: unless-stopped
+    stop_grace_period: 30s
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+  shop:
+    profiles: [shop]
+    # Put your application here.
+    image: registry.example.com/shop
+    network_mode: service:shop-network
+    depends_on:
+      shop-proxy: {condition: service_healthy}
+    environment: {REDIS_URL: "redis://:${SHOP_PASSWORD:-}@localhost:6379"}
+
+volumes: {data-1: {}, data-2: {}, data-3: {}, shop-proxy: {}}
 
 secrets:
   cluster.seed: {file: secrets/cluster.seed}
   password: {file: secrets/password}
+  shop.conf: {file: secrets/shop.conf}

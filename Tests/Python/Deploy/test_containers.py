@@ -17,7 +17,7 @@ from harness.testing import BINARY, PORT, ROOT
 
 FOLDER = ROOT / "packaging/containers"
 POD = [*yaml.safe_load_all((FOLDER / "kubernetes.yaml").read_text())][-1]["spec"]["template"]["spec"]
-SERVICES = yaml.safe_load((FOLDER / "compose.yaml").read_text())["services"].values()
+SERVICES = [yaml.safe_load((FOLDER / "compose.yaml").read_text())["services"][f"kintsugi-{node}"] for node in NODES]
 PROBE = POD["containers"][0]["readinessProbe"]["httpGet"]["path"]
 
 

@@ -1,4 +1,4 @@
-"""The package under a real systemd: the node's unit, the floating address, and a backup share whose server is down."""
+"""The package under a real systemd: the units of the node and the proxy, the floating address, and a backup share whose server is down."""
 
 import os
 import re
@@ -8,6 +8,7 @@ import pytest
 from guest import boot
 
 from harness.nodes import eventually
+from harness.testing import ROOT
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(os.geteuid() != 0, reason="the guest's files must be root's")]
 
@@ -36,14 +37,15 @@ def guest(release, tmp_path_factory):
     mailbox = tmp_path_factory.mktemp("guest")
     shutil.copy(*release.glob("*.deb"), mailbox)
     with boot(mailbox) as guest:
+        guest.succeed("adduser --quiet --system --group --uid 791 --home /var/lib/kintsugi --no-create-home kintsugi")
         guest.succeed(f"dpkg --install --no-triggers kintsugi_*.deb\n{NETWORK}{EXPORT}")
         guest.succeed(f"kintsugi init --address {ADDRESS} --peers 10.0.0.1 --out seed; kintsugi setup --seed seed")
         guest.wait_for(SERVES)
         yield guest
 
 
-def of_unit(guest, name):
-    return guest.succeed(f"systemctl show --value --property {name} kintsugi")
+def of_unit(guest, name, unit="kintsugi"):
+    return guest.succeed(f"systemctl show --value --property {name} {unit}")
 
 
 def test_the_node_is_confined_and_is_restarted_after_a_crash(guest):
@@ -62,6 +64,39 @@ def test_the_node_is_confined_and_is_restarted_after_a_crash(guest):
     guest.succeed("systemctl stop kintsugi")
     assert of_unit(guest, "Result") == "success"
     guest.succeed("systemctl start kintsugi")
+
+
+def test_the_proxy_is_confined_and_reloads_its_file(guest):
+    unit = "kintsugi-proxy@shop"
+
+    def give_password(password):
+        guest.succeed(f"""
+            (umask 077; echo {password} > /root/password)
+            kintsugi user add {password} --space default --can write --new-password-file /root/password
+            kintsugi connect --proxy --user {password} --password-file /root/password --output /root/shop.conf
+            install -o kintsugi-proxy -m 600 /root/shop.conf /etc/kintsugi-proxy
+        """)
+
+    guest.wait_for(SERVES)
+    give_password("first")
+    guest.succeed(f"systemctl enable --now {unit}")
+    guest.wait_for("REDISCLI_AUTH=first redis-cli set through proxy | grep OK")
+    proxy = of_unit(guest, "MainPID", unit)
+    status = dict(line.split(":", 1) for line in guest.succeed(f"cat /proc/{proxy}/status").splitlines())
+    assert status["Uid"].split() == [guest.succeed("id -u kintsugi-proxy")] * 4
+    assert [int(status[name], 16) for name in ["CapEff", "CapBnd", "NoNewPrivs", "Seccomp"]] == [0, 0, 1, 2]
+    assert "denied" in guest.run("runuser -u kintsugi-proxy cat /etc/kintsugi/cluster.seed").stderr
+
+    give_password("second")
+    guest.succeed(f"systemctl reload {unit}")
+    guest.wait_for("REDISCLI_AUTH=second redis-cli get through | grep proxy")
+    assert of_unit(guest, "MainPID", unit) == proxy
+    guest.succeed(f"systemctl stop {unit}")
+    assert of_unit(guest, "Result", unit) == "success"
+
+    guest.succeed(f"chmod 644 /etc/kintsugi-proxy/shop.conf; systemctl start {unit} || true")
+    guest.wait_for(f"systemctl is-failed {unit}")
+    assert (of_unit(guest, "ExecMainStatus", unit), of_unit(guest, "NRestarts", unit)) == ("78", "0")
 
 
 def test_the_address_follows_the_node(guest):
@@ -119,3 +154,31 @@ def test_the_node_starts_while_the_backups_share_is_down(guest, request, share, 
         guest.succeed("systemctl start nfs-server")
         guest.wait_for(f"ls {SHARE} && kintsugi backup unschedule")
         guest.succeed(f"umount --lazy {mount_point}; systemctl stop {unit}.automount || true; rm -rf /export/*/*")
+
+
+def test_the_runbook_sets_up_a_share(guest):
+    """The guest is both the server and the host. It has the packages already. Its own root cannot be exported, so
+    the NFS server gets another, with the same /srv."""
+    runbook = (ROOT / "docs/operating/backup.md").read_text().split("### Set up a share")[1]
+    server, host = re.findall(r"```sh\n(.*?)```", runbook, re.DOTALL)[:2]
+    guest.succeed(f"""
+        systemctl stop nfs-server
+        : > /etc/fstab; : > /etc/exports; rm -rf {SHARE}
+        mkdir /export/srv
+        mount --bind /export/srv /srv
+        printf '[exports]\\nrootdir=/export\\n' >> /etc/nfs.conf
+        ip address add 10.0.0.9/32 dev lo
+    """)
+    installed = "apt() { dpkg --status $2 > /dev/null; }\n"
+    # Its installation starts the server.
+    guest.succeed(f"systemctl start nfs-server\n{installed}{server}{host}")
+    guest.succeed(f"""
+        (umask 077; openssl rand -hex 32 > /root/backup.key)
+        kintsugi backup schedule {SHARE} --every 1h --key-file /root/backup.key
+    """)
+    guest.wait_for(f"kintsugi backup verify {SHARE} --key-file /root/backup.key")
+    assert guest.succeed("ls /srv/kintsugi")
+    assert "not permitted" in guest.run(f"chown kintsugi {SHARE}").stderr
+    # As after a boot, when the command itself has to make systemd mount the share.
+    guest.succeed(f"umount --lazy {SHARE}; kintsugi backup verify {SHARE} --key-file /root/backup.key")
+    guest.wait_for("(kintsugi doctor || true) | grep '^ok  *backups'")
