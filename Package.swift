@@ -105,6 +105,8 @@ let sql = folder(
     "SQL",
     [
         layer("PostgresMessages", []),
+        // What `kintsugi proxy` decides for a SQL client.
+        layer("PostgresProxy", ["Digests", "PostgresMessages", "Replication"]),
         layer(
             "PostgresRelay",
             [
@@ -125,7 +127,7 @@ let embedded = folder(
             "PostgresServer",
             [
                 "Accounts", "AdminAPI", "Authentication", "CPCRE", "CUTF8Proc", "Database", "Digests", "Formats",
-                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresRelay", "Replication",
+                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresMessages", "PostgresRelay", "Replication",
                 "SQLText", "TLS", "Telemetry", logging,
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -294,7 +296,7 @@ let testTargets: [Target] = [
     tests(of: "PostgresLanguage"),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
-    tests(of: "StockPostgres", ["AdminAPI", "Locking", "PostgresFailover", "PostgresRelay", "Replication", logging]),
+    tests(of: "StockPostgres", ["AdminAPI", "Locking", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", logging]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
     tests(of: "Platform"),

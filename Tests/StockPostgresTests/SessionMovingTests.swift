@@ -1,3 +1,4 @@
+import PostgresMessages
 import PostgresRelay
 import Testing
 

@@ -24,6 +24,7 @@ import Testing
         "PostgresAccess": [],
         "PostgresFailover": [],
         "PostgresMessages": [],
+        "PostgresProxy": ["Digests", "Synchronization"],
         "PostgresSimulation": [],
         "PostgresLanguage": ["CPgQuery", "Glibc"],
         "ProxyRouting": [],

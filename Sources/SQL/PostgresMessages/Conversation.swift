@@ -16,6 +16,8 @@ package struct Conversation: Sendable {
     package private(set) var endsWithError = false
     /// The server waits for the data of `COPY FROM`.
     package private(set) var isCopyingIn = false
+    /// A notification has come since the client last began a request.
+    package private(set) var hasNotification = false
     /// Counts the server's `ParseComplete`.
     package private(set) var completedParses = 0
 
@@ -28,8 +30,23 @@ package struct Conversation: Sendable {
     /// The router can add a message of its own.
     package var isBetweenReplies: Bool { self.replies.isBetweenMessages }
 
+    /// Whether a handover can keep the client's next bytes from the server. It cannot while the server needs them to finish a
+    /// request or a transaction.
+    package var mayHoldRequests: Bool {
+        guard self.isBetweenRequests, !self.isCopyingIn else { return false }
+        return !self.isIdle || !self.isInTransaction
+    }
+
+    /// It is outside a transaction, and every request is answered.
+    package var isAtRest: Bool {
+        self.isIdle && self.mayHoldRequests && self.isBetweenReplies
+    }
+
     package mutating func clientSent(_ bytes: [UInt8]) throws(MessageScanner.Malformed) {
-        if self.isIdle { self.hasFailed = false }
+        if self.isIdle {
+            self.hasFailed = false
+            self.hasNotification = false
+        }
         var requests = self.requests
         try requests.scan(bytes) { kind, _ in
             switch kind {
@@ -37,7 +54,7 @@ package struct Conversation: Sendable {
             case "Q", "S", "F":
                 self.unanswered += 1
                 self.isUnsynced = false
-            case "d", "c", "f", "H", "X": break
+            case "d", "c", "f", "H", "X", ProxyMessage.kind: break
             default: self.isUnsynced = true
             }
         }
@@ -73,13 +90,14 @@ package struct Conversation: Sendable {
 
     private mutating func countReply(_ kind: Unicode.Scalar) {
         if kind == "1" { self.completedParses += 1 }
+        if kind == "A" { self.hasNotification = true }
         if kind == "G" || kind == "Z" { self.isCopyingIn = kind == "G" }
         switch kind {
         case "Z":
             if self.hasReplied { self.unanswered = max(0, self.unanswered - 1) }
             self.hasReplied = false
         // Notifications, notices and changed settings come at any time.
-        case "A", "N", "S": break
+        case "A", "N", "S", ProxyMessage.kind: break
         default: self.hasReplied = true
         }
     }
@@ -91,5 +109,21 @@ package struct Conversation: Sendable {
     /// A statement that changed no row has only read.
     private static func isProvisional(tag: ArraySlice<UInt8>) -> Bool {
         self.provisionalTags.contains { tag.starts(with: $0) } && !tag.suffix(3).elementsEqual(" 0\0".utf8)
+    }
+}
+
+extension Conversation {
+    /// The last message for a client whose server is lost, if it can be given one.
+    ///
+    /// - Parameter mayCommit: false if the outcome of a request under way is not in doubt.
+    package func farewell(because reason: String, mayCommit: Bool = true) -> PostgresMessage? {
+        guard self.isBetweenReplies, !self.endsWithError else { return nil }
+        return self.isIdle || !mayCommit
+            ? .fatal(
+                "57P01", "terminating connection because \(reason)",
+                hint: "An open transaction is rolled back. Connect again.")
+            : .fatal(
+                "08007", "the outcome of the request is unknown, because \(reason)",
+                hint: "Connect again, and check whether it has committed.")
     }
 }

@@ -52,10 +52,18 @@ package final class DatabaseTunnel: SessionTunnel {
         defer { self.sessions.withLock { $0[key] = nil } }
 
         var conversation = Conversation()
-        var relay = Relay(client: wire, server: server, isWanted: isWanted)
+        var isRecallDue = client.proxy != nil
+        var relay = Relay(client: wire, server: server) {
+            if isRecallDue, client.proxy?.isRecalled() == true, conversation.isBetweenReplies {
+                isRecallDue = false
+                try? wire.send(ProxyMessage.recall.bytes)
+            }
+            return isWanted()
+        }
         relay.onRequest = { try conversation.clientSent($0) }
         relay.onReply = { try conversation.serverSent($0) }
         relay.run()
+        guard client.proxy?.isDismissed() ?? true else { return true }
         let reason = client.reasonForEnd(on: wire) ?? "the node that ran the session was lost"
         try? wire.write(conversation.farewell(because: reason)?.bytes ?? [], within(.seconds(1)))
         return true

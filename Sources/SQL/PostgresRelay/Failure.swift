@@ -1,5 +1,6 @@
 import Glibc
 import Platform
+package import PostgresMessages
 package import Replication
 
 package struct Failure: Error, CustomStringConvertible {
@@ -22,4 +23,9 @@ package typealias KeepWaiting = () -> Bool
 package func within(_ length: Nanoseconds, while isWanted: @escaping KeepWaiting = { true }) -> KeepWaiting {
     let end = monotonicNow() + length
     return { monotonicNow() < end && isWanted() }
+}
+
+extension PostgresMessage {
+    /// Of an `ErrorResponse`.
+    package var failure: Failure { Failure(self.field("M") ?? "an error without a message", code: self.field("C")) }
 }

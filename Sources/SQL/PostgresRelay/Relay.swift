@@ -1,4 +1,5 @@
 import Glibc
+import PostgresMessages
 package import Replication
 
 /// Passes bytes both ways until a side closes. A side is not read while the other has not taken its last bytes, so a relay holds

@@ -5,6 +5,8 @@ package import TLS
 package protocol SessionRouter: Sendable {
     /// It shares the router's port. Nil before the node has started.
     var tunnel: (any SessionTunnel)? { get }
+    /// It also has the sessions of embedded databases.
+    var proxies: ProxyRoster { get }
 
     func routes(_ database: String) -> Bool
     /// Begins with `AuthenticationOk` or an error, and returns when the session has ended.
@@ -25,6 +27,19 @@ package struct RoutedUser: Codable, Sendable {
     }
 }
 
+/// A proxy takes a fatal error for its session's end. After a connection that merely ends, it tries another node.
+package struct RoutedProxy {
+    /// The session's node stops.
+    package let isRecalled: () -> Bool
+    /// An administrator or a revocation has ended the session.
+    package let isDismissed: () -> Bool
+
+    package init(isRecalled: @escaping () -> Bool, isDismissed: @escaping () -> Bool) {
+        self.isRecalled = isRecalled
+        self.isDismissed = isDismissed
+    }
+}
+
 package struct RoutedClient {
     package typealias Connection = (socket: Int32, tls: TLSConnection?, unread: [UInt8])
 
@@ -39,6 +54,8 @@ package struct RoutedClient {
     package var isAdministrator = true
     /// It has asked for reads that may be behind.
     package var readsStale = false
+    /// Nil unless the client is `kintsugi proxy`.
+    package var proxy: RoutedProxy?
     /// The client has closed its side, or its node has ended the session.
     package let isGone: () -> Bool
     /// False once its user has lost a right.

@@ -5,6 +5,7 @@ package import Listening
 package import Logging
 import NIOCore
 import Platform
+import PostgresMessages
 import Replication
 import Synchronization
 import TLS

@@ -12,6 +12,9 @@ package protocol DatabaseDirectory: Sendable {
     /// No node has taken a session that has waited since then, by `monotonicNow`.
     func noteFailedLogin(to name: String, since: UInt64)
 
+    /// Nil if the database is no longer open.
+    func history(of database: Database) -> DatabaseHistory?
+
     /// Whether all nodes have `Feature.sourcedDefinitions`.
     var hasSourcedDefinitions: Bool { get }
 
@@ -20,6 +23,14 @@ package protocol DatabaseDirectory: Sendable {
     /// - Returns: why there is none now, in one sentence; nil: it is there.
     func create(_ name: String) -> String?
     func drop(_ name: String) -> String?
+}
+
+/// Tells whether a session at another node would reach the same data.
+package struct DatabaseHistory: Sendable {
+    /// A restore or a conversion gives a name another group. A recovery or a change of strategy begins a new era.
+    let identity: String
+    /// The failure of a node may take acknowledged commits with it.
+    let mayLoseWrites: Bool
 }
 
 package enum SessionPlace {
@@ -33,6 +44,8 @@ extension DatabaseDirectory {
     package var hasSourcedDefinitions: Bool { true }
 
     package func noteFailedLogin(to name: String, since: UInt64) {}
+
+    package func history(of database: Database) -> DatabaseHistory? { nil }
 
     package func place(ofSessionIn name: String) throws(DatabaseError) -> SessionPlace? {
         try self.database(named: name).map { .here($0, end: {}) }

@@ -28,6 +28,8 @@ package final class PostgresServer: Sendable {
         package var local: LocalSockets?
         package var monitor: NodeMonitor?
         package var router: (any SessionRouter)?
+        /// Its identity, which proxies' checkpoints name.
+        package var cluster = ""
         package var maxClients = 1000
         /// A client has 60 s to log in, from when it connects. After that its connection is closed.
         package var loginMilliseconds = 60_000
@@ -146,16 +148,25 @@ package final class PostgresServer: Sendable {
     func end(_ id: Int32, _ reason: Cancellation.Reason, by account: Account?) -> Bool {
         guard let client = self.state.withLock({ $0.clients[id] }), client.isVisible(to: account) else { return false }
         client.cancellation.cancel(reason)
-        if reason == .gone { client.stream.shutDown() }
+        if reason == .gone { self.dismiss(client) }
         return true
+    }
+
+    /// A proxy would resume a session whose connection merely ends, so its session gets a moment to say that it is over.
+    private func dismiss(_ client: Client) {
+        guard client.login.isProxy else { return client.stream.shutDown() }
+        client.login.noteDismissal()
+        client.stream.endInput()
+        self.loop.scheduleTask(in: .seconds(1)) { client.stream.shutDown() }
     }
 
     /// Ends the sessions of users who lost a right or their password. On the core loop.
     func followAccounts() {
         for client in self.state.withLock({ Array($0.clients.values) }) {
             guard let login = client.login.value, self.options.authenticator.renewed(login) == nil else { continue }
+            let isRevoked = self.options.authenticator.isCurrent
             client.cancellation.cancel(.gone)
-            self.loop.execute { client.stream.shutDown() }
+            self.loop.execute { isRevoked ? self.dismiss(client) : client.stream.shutDown() }
         }
     }
 

@@ -41,6 +41,7 @@ package struct PostgresService: Service {
                     maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger)
                 spaces.router = self.router
                 spaces.local = local
+                spaces.cluster = "\(identity.cluster)"
                 return RunningDatabases(spaces)
             })
     }

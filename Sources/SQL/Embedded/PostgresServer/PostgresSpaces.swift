@@ -25,6 +25,7 @@ package final class PostgresSpaces: SpaceServer {
     private let logger: Logger
     var router: (any SessionRouter)?
     var local: LocalSockets?
+    var cluster = ""
     private var relayPort = RelayPort.closed
     private var running: (server: PostgresServer, databases: SpaceDatabases)?
 
@@ -64,6 +65,7 @@ package final class PostgresSpaces: SpaceServer {
         options.router = self.router
         options.tls = self.tls
         options.local = self.local
+        options.cluster = self.cluster
         options.monitor = self.monitor
         let server = PostgresServer(databases, on: self.serverLoop, options: options, logger: self.logger)
         self.running = (server, databases)

@@ -128,6 +128,16 @@ final class SpaceDatabases: DatabaseDirectory {
         }
     }
 
+    func history(of database: Database) -> DatabaseHistory? {
+        guard database !== self.lobby else { return DatabaseHistory(identity: "lobby", mayLoseWrites: false) }
+        guard let group = self.opened.withLock({ $0.first { $0.value === database }?.key }) else { return nil }
+        return self.onLoop {
+            DatabaseHistory(
+                identity: "\(group.rawValue).\(self.node.value.era(of: group))",
+                mayLoseWrites: self.spaces.value.mayLoseWrites(group))
+        }
+    }
+
     private func holder(at host: NodeID) -> DatabaseHolder? {
         self.node.value.relayAddress(of: host).map { address in
             DatabaseHolder(address: address) { self.reaches(host) }

@@ -1,4 +1,4 @@
-import PostgresMessages
+package import PostgresMessages
 
 /// Asks a session that is at rest for its state. For a new session, it first restores a state, and then expects that as the
 /// answer. The caller sends what `takeRequest` gives, and passes the replies to `take` until there is a `state`.
@@ -41,6 +41,13 @@ package struct SessionInquiry: Sendable {
     private static let maxOutdated = 64
     /// The classes of SQLSTATE by which a server says that a statement no longer fits the schema.
     private static let outdatedClasses = ["0A", "3F", "42"]
+    /// These errors say nothing about a statement: a lock was not free in time, or the request was cancelled.
+    private static let interruptions = ["55P03", "57014"]
+    /// Describing a statement locks its tables, and the session's next request may be what their holder waits for.
+    private static let lockLimit = "SELECT pg_catalog.set_config('lock_timeout', '50ms', true)"
+    private static let millisecondsByUnit: [Substring: UInt32] = [
+        "": 1, "ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000,
+    ]
 
     /// Replies to the client's own last bytes, which it still has to get.
     package private(set) var clientsReplies: [UInt8] = []
@@ -50,6 +57,7 @@ package struct SessionInquiry: Sendable {
 
     private let names: [String]
     private let doubtfulFunctions: [UInt32]
+    private let waitsForLocks: Bool
     private var unnamed: SessionTrail.UnnamedStatement
     private var expected: SessionState?
     private var found = SessionState()
@@ -64,7 +72,7 @@ package struct SessionInquiry: Sendable {
     private var isInterrupted = false
     private var receivedBytes = 0
 
-    package init(of trail: SessionTrail, stored: StoredCode) throws(Obstacle) {
+    package init(of trail: SessionTrail, stored: StoredCode, waitsForLocks: Bool = true) throws(Obstacle) {
         var names = trail.names
         names.add(stored.names)
         guard names.isComplete else { throw .unknownSetting }
@@ -73,14 +81,20 @@ package struct SessionInquiry: Sendable {
         self.unnamed = trail.unnamed
         self.expected = nil
         self.round = .listing
+        self.waitsForLocks = waitsForLocks
+        self.found.askedNames = names.names
+        self.found.uncalledFunctions = stored.doubtfulFunctions
     }
 
     package init(restoring state: SessionState) {
         self.names = state.settings.keys.sorted()
         self.doubtfulFunctions = []
-        self.unnamed = state.statements.last.flatMap { $0.name.isEmpty ? .parsed([0] + $0.text) : nil } ?? .none
+        self.unnamed = state.unnamed
         self.expected = state
         self.round = .restoring
+        self.waitsForLocks = true
+        self.found.askedNames = state.askedNames
+        self.found.uncalledFunctions = state.uncalledFunctions
     }
 
     // MARK: Requests
@@ -94,9 +108,11 @@ package struct SessionInquiry: Sendable {
         case .preparing: messages = self.unprepared.flatMap(\.preparation)
         case .listing: messages = SessionState.executions(of: Array(self.question.utf8), with: [[]])
         case .describing, .describingUnnamed:
-            messages = self.found.statements[self.described...].map {
+            let limit = self.waitsForLocks ? [] : SessionState.executions(of: Array(Self.lockLimit.utf8), with: [[]])
+            let descriptions = self.found.statements[self.described...].map {
                 PostgresMessage(kind: "D", body: [UInt8(ascii: "S")] + $0.name + [0])
             }
+            messages = limit + descriptions
         case .done: return nil
         }
         return (messages + [PostgresMessage(kind: "S", body: [])]).flatMap(\.bytes)
@@ -126,6 +142,8 @@ package struct SessionInquiry: Sendable {
             UNION ALL SELECT CASE WHEN from_sql THEN 'prepare' ELSE 'parse' END, name, statement
               FROM pg_catalog.pg_prepared_statement() WHERE NOT name \(equals) '\(SessionState.ownStatement)'
             UNION ALL SELECT 'position', '', pg_catalog.pg_current_wal_insert_lsn()::pg_catalog.text
+              WHERE NOT pg_catalog.pg_is_in_recovery()
+            UNION ALL SELECT 'idle', '', pg_catalog.current_setting('idle_session_timeout')
             \(self.questionAboutCalls)
             """
     }
@@ -151,8 +169,10 @@ package struct SessionInquiry: Sendable {
         case ("1", .restoring), ("1", .listing): self.hasFirstReply = true
         case ("1", .preparing), ("3", .preparing): try self.takePreparation(reply)
         case ("2", _), ("3", _), ("C", _), ("D", .restoring): break
+        case ("1", _) where self.isLimitingLocks, ("D", _) where self.isLimitingLocks: break
         case ("D", .listing): try self.takeRow(reply.body[...].rawColumns.map(Array.init))
         case ("t", _), ("T", _), ("n", _): try self.takeDescription(reply)
+        case ("E", _) where Self.interruptions.contains(reply.field("C") ?? ""): throw .refused
         // It does not exist or is no longer valid, so using it fails on either server.
         case ("E", .describingUnnamed) where self.described < self.found.statements.count:
             self.found.statements.removeLast()
@@ -164,15 +184,16 @@ package struct SessionInquiry: Sendable {
         }
     }
 
+    private var isLimitingLocks: Bool {
+        !self.waitsForLocks && (self.round == .describing || self.round == .describingUnnamed)
+    }
+
     private mutating func takeRow(_ fields: [[UInt8]]) throws(Obstacle) {
         guard fields.count == 3 else { throw .unexpectedReply }
         let (kind, name, value) = (String(decoding: fields[0], as: UTF8.self), fields[1], fields[2])
         switch kind {
         case "own", "setting":
-            // The name becomes part of the next question.
-            guard name.allSatisfy({ $0 < 0x80 && $0.isInName || $0 == UInt8(ascii: ".") }) else {
-                throw .unknownSetting
-            }
+            guard SessionState.isSettingName(name) else { throw .unknownSetting }
             let key = String(decoding: name.map(\.lowered), as: UTF8.self)
             let isOwn = kind == "own" || self.found.settings[key]?.isOwn == true
             self.found.settings[key] = SessionState.Setting(value: value, isOwn: isOwn)
@@ -182,8 +203,18 @@ package struct SessionInquiry: Sendable {
             self.found.statements.append(SessionState.Statement(name: name, text: value, isFromSQL: kind == "prepare"))
         case "called": throw .calledDoubtfulFunction(String(decoding: name, as: UTF8.self))
         case "position": self.found.position = String(decoding: value, as: UTF8.self)
+        case "idle": self.found.idleLimitMilliseconds = try Self.milliseconds(String(decoding: value, as: UTF8.self))
         default: throw .boundToServer
         }
+    }
+
+    /// Of a time as PostgreSQL shows it, such as `90s`.
+    private static func milliseconds(_ text: String) throws(Obstacle) -> UInt32 {
+        let digits = text.prefix(while: \.isNumber)
+        guard let count = UInt32(digits), let unit = Self.millisecondsByUnit[text.dropFirst(digits.count)] else {
+            throw .unexpectedReply
+        }
+        return UInt32(clamping: UInt64(count) * UInt64(unit))
     }
 
     /// A `PREPARE` is itself parsed, run and closed.

@@ -1,3 +1,5 @@
+import PostgresMessages
+
 /// What a session that is at rest has on its server, and what gives that to a new session. Texts are in the client's encoding.
 package struct SessionState: Sendable {
     struct Setting: Sendable {
@@ -47,6 +49,21 @@ package struct SessionState: Sendable {
     var settings: [String: Setting] = [:]
     /// Sorted by name, and then the unnamed one.
     var statements: [Statement] = []
+    /// The custom settings that the session was asked for, and the doubtful functions that it has not called.
+    var askedNames: Set<String> = []
+    var uncalledFunctions: [UInt32] = []
+    /// Its `idle_session_timeout`, or 0.
+    package internal(set) var idleLimitMilliseconds: UInt32 = 0
+
+    var unnamed: SessionTrail.UnnamedStatement {
+        guard let last = self.statements.last, last.name.isEmpty else { return .none }
+        return .parsed([0] + last.text)
+    }
+
+    /// Such a name is safe as part of a question.
+    static func isSettingName(_ name: some Sequence<UInt8>) -> Bool {
+        name.allSatisfy { $0 < 0x80 && $0.isInName || $0 == UInt8(ascii: ".") }
+    }
 
     func isEquivalent(to other: SessionState) -> Bool {
         self.settings.mapValues(\.value) == other.settings.mapValues(\.value) && self.statements == other.statements
@@ -75,6 +92,11 @@ package struct SessionState: Sendable {
                 PostgresMessage(kind: "B", body: [unnamedPortal, name, none, count, values, none].flatMap { $0 }))
             messages.append(PostgresMessage(kind: "E", body: unnamedPortal + PostgresMessage.bytes(0)))
         }
-        return messages + [PostgresMessage(kind: "C", body: [UInt8(ascii: "S")] + name)]
+        return messages + [Self.closing]
+    }
+
+    /// Closes the node's own statement.
+    static var closing: PostgresMessage {
+        PostgresMessage(kind: "C", body: [UInt8(ascii: "S")] + PostgresMessage.strings([Self.ownStatement]))
     }
 }

@@ -39,23 +39,15 @@ package struct SessionTrail: Sendable {
 
     package init() {}
 
-    /// Whether a handover can keep the client's next bytes from the server. It cannot while the server needs them to finish a
-    /// request or a transaction.
-    package var mayHoldRequests: Bool {
-        guard self.conversation.isBetweenRequests, !self.conversation.isCopyingIn else { return false }
-        return !self.conversation.isIdle || !self.conversation.isInTransaction
-    }
-
-    /// It is outside a transaction, and every request is answered.
-    package var isAtRest: Bool {
-        self.conversation.isIdle && self.mayHoldRequests && self.conversation.isBetweenReplies
-    }
+    package var mayHoldRequests: Bool { self.conversation.mayHoldRequests }
+    package var isAtRest: Bool { self.conversation.isAtRest }
 
     /// Takes the state that the new server has confirmed.
     package mutating func moved(with state: SessionState) {
         self.outdated = Set(state.statements.filter(\.isOutdated).map(\.name))
         // The new server does not list an extension's settings until the session loads that extension again.
-        for name in state.settings.keys { self.names.insert(Array(name.utf8)) }
+        for name in state.askedNames.union(state.settings.keys) { self.names.insert(Array(name.utf8)) }
+        self.unnamed = state.unnamed
     }
 
     /// Returns how many of the bytes it has taken, which are those to pass on.

@@ -13,6 +13,14 @@ package enum HandoverSurvey {
         LIMIT 1
         """
 
+    /// A row if a role, the database or a function may turn `synchronous_commit` off.
+    package static let earlyCommits = """
+        SELECT 1 FROM pg_db_role_setting, unnest(setconfig) item WHERE item ~* '^synchronous_commit=(of|f|n|0)'
+        UNION ALL SELECT 1 FROM pg_proc
+          WHERE oid >= 16384 AND \(Self.isOfUser) AND concat(prosrc, proconfig) ~* 'synchronous_commit'
+        LIMIT 1
+        """
+
     private static let pieceCharacters = 10_000
     private static let isOfUser =
         "proowner <> '\(Role.superuser)'::regrole AND NOT pg_is_other_temp_schema(pronamespace)"

@@ -37,6 +37,24 @@ extension FailoverRecord {
         }
     }
 
+    /// Whether the space's own settings let no crash lose a commit that was acknowledged.
+    package var acknowledgesOnlyDurableCommits: Bool {
+        let mode = self.specification?.settings["synchronous_commit"]?.lowercased() ?? "on"
+        return self.quorum.lag == 0 && ["on", "local", "remote_write", "remote_apply"].contains(mode)
+    }
+
+    /// Whether a session that was at rest in that term may go on in this one.
+    ///
+    /// - Parameters:
+    ///   - end: of the WAL, if the session has left its server as planned.
+    ///   - isDurable: no commit of that term was acknowledged before its flush.
+    package func continuesSession(of term: Int, endingAt end: LSN?, isDurable: Bool) -> Bool {
+        guard term <= self.term, self.recoveredIn ?? 0 <= term else { return false }
+        if term == self.term { return true }
+        if let end, let fork = self.fork(of: term), end <= fork { return true }
+        return isDurable && !self.losses.contains { $0.nextTerm > term }
+    }
+
     /// Whether the node was the primary of that term under `primary-backup`, and has not said yet what was lost.
     package func awaitsMeasure(of term: Int, by node: Int) -> Bool {
         self.losses.contains { $0.ended == Service(primary: node, term: term) && $0.bytes == nil }

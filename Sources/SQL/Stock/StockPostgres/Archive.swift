@@ -3,6 +3,7 @@ import Locking
 import Platform
 import PostgresAccess
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 

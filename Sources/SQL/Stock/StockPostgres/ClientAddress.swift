@@ -1,5 +1,6 @@
 import Glibc
 import PostgresAccess
+import PostgresMessages
 import PostgresRelay
 
 /// PostgreSQL sees only a Unix socket. So for as long as this lives, a file tells `pg_stat_activity` where one backend's client is.

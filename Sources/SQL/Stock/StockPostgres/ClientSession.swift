@@ -7,6 +7,7 @@ import Node
 import Platform
 import PostgresAccess
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 
@@ -47,7 +48,7 @@ struct ClientSession {
         client.parameters = KeepaliveSettings.withoutClientOptions(client.parameters)
         self.client = client
         self.space = space
-        self.isStream = !["0", "false", "off", "no"].contains(client.parameters["replication"] ?? "0")
+        self.isStream = PostgresMessage.isReplication(client.parameters)
     }
 
     var refusal: PostgresMessage? {
@@ -124,6 +125,7 @@ struct ClientSession {
         if self.asksForOperator { parameters["user"] = Role.operators }
         parameters[ClientAddress.parameter] = ClientAddress.text(of: self.client.connection.socket)
         parameters["database"] = self.space.name
+        parameters[ProxyMessage.parameter] = nil
         // The session behaves alike when no standby has taken it.
         if self.client.readsStale, !self.isStream { parameters["default_transaction_read_only"] = "on" }
         return parameters

@@ -1,7 +1,6 @@
 import Glibc
 import Locking
 import Platform
-import PostgresAccess
 import PostgresFailover
 import PostgresRelay
 import Replication
@@ -38,7 +37,9 @@ final class HandoverWatch: Sendable {
     private let inquiries = Locked(0)
     private let armed = Locked(Armed())
     /// The sessions wait under its lock while the first of them asks.
-    private let survey = Locked<(term: Int, code: Result<StoredCode, any Error>)?>(nil)
+    private let handoverSurvey = Locked<(term: Int, code: Result<StoredCode, any Error>)?>(nil)
+    private let latestSurvey = Locked<CatalogSurvey?>(nil)
+    private let termOfEarlyCommits = Locked(0)
 
     func alarm(for term: Int) -> Alarm? {
         self.armed.quietly { armed in
@@ -65,30 +66,34 @@ final class HandoverWatch: Sendable {
         return try inquiry()
     }
 
-    /// Throws if no session can move.
+    /// For the sessions that this node moves. Throws if none can move.
     func storedCode(of space: PostgresSpace, _ record: FailoverRecord) throws -> StoredCode {
-        let code = self.survey.quietly { survey in
+        let code = self.handoverSurvey.quietly { survey in
             if let survey, survey.term == record.term { return survey.code }
-            let code = Result { try Self.ask(space, record) }
+            let code = Result { try CatalogSurvey(of: space, record).code.get() }
             survey = (record.term, code)
             return code
         }
         return try code.get()
     }
 
-    private static func ask(_ space: PostgresSpace, _ record: FailoverRecord) throws -> StoredCode {
-        let sql = try AdminSession(space.connect(.direct, record), in: space)
-        let keepWaiting = { space.isIn(record.term) }
-        if let obstacle = try sql.run(HandoverSurvey.obstacle, keepWaiting).first { throw Failure(obstacle) }
-        var code = StoredCode()
-        var culprit: String?
-        try sql.forEachRow(of: HandoverSurvey.definitions, keepWaiting) { row in
-            guard row.count == 4, culprit == nil else { return }
-            let (definition, function, piece, isLast) = (row[0], UInt32(row[1]), Array(row[2].utf8), row[3] == "t")
-            code.scan(piece[...], isLast: isLast, function: function)
-            if !code.names.isComplete { culprit = definition }
-        }
-        if let culprit { throw Failure("the \(culprit) may set a setting with a computed name") }
-        return code
+    // MARK: Proxies' sessions
+
+    /// Returns one of this term that began at `since` or later.
+    ///
+    /// - Parameter mayBeOlder: a recent one will do too.
+    func survey(of space: PostgresSpace, _ record: FailoverRecord, since: Instant, mayBeOlder: Bool) throws -> CatalogSurvey {
+        try self.latestSurvey.quietly { latest in
+            if let latest, latest.term == record.term, latest.began >= since || mayBeOlder && latest.isRecent {
+                return Result<CatalogSurvey, any Error>.success(latest)
+            }
+            let survey = Result { try CatalogSurvey(of: space, record) }
+            latest = try? survey.get()
+            return survey
+        }.get()
     }
+
+    /// A session may have turned `synchronous_commit` off, and others may read what it has written.
+    func noteEarlyCommits(in term: Int) { self.termOfEarlyCommits.quietly { $0 = max($0, term) } }
+    func hasSeenEarlyCommits(in term: Int) -> Bool { self.termOfEarlyCommits.quietly { $0 >= term } }
 }

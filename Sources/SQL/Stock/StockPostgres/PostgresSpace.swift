@@ -58,6 +58,13 @@ final class PostgresSpace: Sendable {
         var isProbingDisk = false
         var diskWait = DiskWait()
 
+        /// Whether that node is the primary, and a standby can take over.
+        func canHandOver(from node: Int) -> Bool {
+            self.record.primary == node && self.record.phase == .serving
+                && (self.record.successor != nil || !self.record.successors(in: self.view.surroundings).isEmpty)
+                && self.view.surroundings.available.count > 1
+        }
+
         /// The node's log finds the disk unhealthy, and not just because the copy has lately kept it busy.
         var needsSoundDisk: Bool {
             !self.view.isDiskWell && self.diskWait.saturatedAt.map { .now - $0 >= Triage.hangTimeout } ?? true

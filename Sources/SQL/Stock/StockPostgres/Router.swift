@@ -1,5 +1,6 @@
 import Locking
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 import Synchronization
@@ -26,6 +27,7 @@ final class Router: SessionRouter {
     /// Of this node's clients, by the `BackendKeyData` of their logins.
     private let sessions = Mutex<[[UInt8]: Placement]>([:])
 
+    let proxies = ProxyRoster()
     let databases = Mutex<DatabaseTunnel?>(nil)
     var tunnel: (any SessionTunnel)? { self.databases.withLock { $0 } }
 
@@ -64,14 +66,16 @@ final class Router: SessionRouter {
             try? wire.send(backend.greeting.flatMap(\.bytes))
             return nil
         }
-        let conduit = SessionConduit(session, on: wire, greeting: backend.greeting)
+        let conduit = SessionConduit(session, on: wire, at: backend)
         func place(_ backend: ClientSession.Backend?) {
             let placement = Placement(backend, in: space, missedCancel: conduit.missedCancel)
             self.sessions.withLock { $0[key] = placement }
         }
         place(backend)
         defer { self.sessions.withLock { $0[key] = nil } }
-        try? wire.send(backend.greeting.flatMap(\.bytes))
+        let isOwnPrimary = backend.node == space.node.me && !backend.isStandby
+        let welcome = client.proxy == nil ? [] : ProxyMessage.welcome(isOwnPrimary ? .primary : .other).bytes
+        try? wire.send(welcome + backend.greeting.flatMap(\.bytes))
         return conduit.run(with: &backend, onMove: place)
     }
 

@@ -61,6 +61,7 @@ final class RunningPostgres {
         self.router = router
         self.stored = stored
         self.incidents = CopyIncidents(host)
+        router.proxies.open()
         let bound = NIOLoopBound(self, eventLoop: node.context.loop)
         node.service.withLock { $0 = bound }
     }
@@ -302,6 +303,7 @@ final class RunningPostgres {
     func prepareToStop(_ done: @escaping () -> Void) {
         let wait = self.spaces.values.map(\.record.sessionPolicy.handoverWait).max() ?? 0
         self.stopping = (self.stopping?.deadline ?? .now + wait + Self.handOverTimeout, done)
+        self.router.proxies.recall()
         for space in self.spaces.values {
             space.shared.change { $0.isStopping = true }
             space.attention.raise()
@@ -311,12 +313,9 @@ final class RunningPostgres {
 
     private func stopIfRelieved() {
         guard let stopping else { return }
-        let isHandingOver = self.spaces.values.map(\.shared.value).contains {
-            $0.record.primary == self.node.me && $0.record.phase == .serving
-                && ($0.record.successor != nil || !$0.record.successors(in: $0.view.surroundings).isEmpty)
-                && $0.view.surroundings.available.count > 1
-        }
-        if !isHandingOver || .now >= stopping.deadline { self.stopping.take()?.done() }
+        let isHandingOver = self.spaces.values.contains { $0.shared.value.canHandOver(from: self.node.me) }
+        let isRelieved = !isHandingOver && self.router.proxies.isEmpty
+        if isRelieved || .now >= stopping.deadline { self.stopping.take()?.done() }
     }
 
     func stop() {

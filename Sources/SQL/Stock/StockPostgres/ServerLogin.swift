@@ -1,5 +1,6 @@
 import PostgresAccess
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import SQLText
 

@@ -1,6 +1,7 @@
 import Locking
 import Logging
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 
@@ -91,33 +92,13 @@ struct SessionMove {
             let restored: SessionState
             do {
                 restored = try self.run(&inquiry, at: backend)
-            } catch is Failure where self.isReplaced(backend) { continue }
+            } catch is Failure where backend.isReplaced(in: self.space) { continue }
             let reports = backend.greeting.filter { $0.kind == "S" } + inquiry.reports
-            return Arrival(backend: backend, reports: Self.latest(of: reports).flatMap(\.bytes), state: restored)
+            return Arrival(backend: backend, reports: reports.latestReports.flatMap(\.bytes), state: restored)
         }
-    }
-
-    private func isReplaced(_ backend: Backend) -> Bool {
-        self.space.shared.quietly { $0.record.term != backend.record.term || $0.record.successor != nil }
-    }
-
-    /// A driver may check each value, so it must not get one that a later report replaces.
-    private static func latest(of reports: [PostgresMessage]) -> [PostgresMessage] {
-        var names: Set<ArraySlice<UInt8>> = []
-        return reports.reversed().filter { names.insert($0.body.prefix { $0 != 0 }).inserted }
     }
 
     private func run(_ inquiry: inout SessionInquiry, at backend: Backend) throws -> SessionState {
-        let isPatient = within(Self.timeout) { self.space.isIn(backend.record.term) }
-        // The server may answer a long request before it has read all of it.
-        let keepWaiting = { (try? backend.wire.flush()) != nil && isPatient() }
-        while true {
-            if let state = inquiry.state { return state }
-            if var request = inquiry.takeRequest() {
-                try backend.seat?.filter.clientSent(&request)
-                try backend.wire.send(request)
-            }
-            try inquiry.take(backend.wire.readMessage(keepWaiting))
-        }
+        try backend.run(&inquiry, backend.patience(of: Self.timeout, in: self.space))
     }
 }

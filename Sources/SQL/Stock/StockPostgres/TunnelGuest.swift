@@ -1,4 +1,5 @@
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 

@@ -5,6 +5,7 @@ import Node
 import Platform
 import PostgresAccess
 import PostgresFailover
+import PostgresMessages
 import PostgresRelay
 import Replication
 

@@ -52,6 +52,7 @@ extension PostgresSession {
 
     /// Why the session has to end, if it does.
     var dismissal: PostgresError? {
+        if self.login.wasDismissed { return PostgresError(DatabaseError.stopped) }
         if self.mailbox?.hasMissedSome ?? false {
             return PostgresError(
                 "57P01", "terminating connection because it may have missed notifications",

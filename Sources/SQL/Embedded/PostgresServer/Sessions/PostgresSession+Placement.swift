@@ -61,9 +61,9 @@ extension PostgresSession {
         try self.checkLogin()
     }
 
-    /// Between two queries. A session without a transaction or a lock loses nothing if it ends here.
+    /// Between two queries. A session without a transaction or a lock loses nothing if it ends here. A proxy's is recalled instead.
     func beginRest() throws {
-        guard self.block == .idle, self.locks.isEmpty else { return }
+        guard self.block == .idle, self.locks.isEmpty, self.proxy == nil else { return }
         self.rest.begin(in: self.facts.database)
         if self.cancellation.isMoving { throw PostgresError(DatabaseError.moved) }
     }

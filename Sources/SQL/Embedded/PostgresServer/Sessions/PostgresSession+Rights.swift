@@ -7,10 +7,20 @@ import Synchronization
 final class SessionLogin: Sendable {
     private let login = Mutex<Login?>(nil)
     private let accepted = Atomic(false)
+    private let proxy = Atomic(false)
+    private let dismissed = Atomic(false)
 
     var isAccepted: Bool { self.accepted.load(ordering: .relaxed) }
 
     func accept() { self.accepted.store(true, ordering: .relaxed) }
+
+    /// The client is `kintsugi proxy`.
+    var isProxy: Bool { self.proxy.load(ordering: .acquiring) }
+    /// Of a proxy: an administrator or a revocation has ended the session.
+    var wasDismissed: Bool { self.dismissed.load(ordering: .acquiring) }
+
+    func noteProxy() { self.proxy.store(true, ordering: .releasing) }
+    func noteDismissal() { self.dismissed.store(true, ordering: .releasing) }
 
     var value: Login? {
         get { self.login.withLock { $0 } }

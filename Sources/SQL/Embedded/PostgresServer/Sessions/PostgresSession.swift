@@ -3,6 +3,7 @@ import Database
 import Pages
 import Platform
 import PostgresLanguage
+import PostgresMessages
 import PostgresRelay
 import SQLText
 import TLS
@@ -18,6 +19,8 @@ final class PostgresSession {
     let rest: Idleness
     /// Set if the client is connected to another node.
     let relayed: RelayedLogin?
+    /// Nil unless the client is `kintsugi proxy`.
+    var proxy: Proxy?
     var releaseCopy: (() -> Void)?
     let login: SessionLogin
     let id: Int32
@@ -176,11 +179,18 @@ final class PostgresSession {
     }
 
     func run() {
+        defer { self.proxy = nil }
         do {
             guard try self.startUp() else { return }
             while true {
                 let message = try self.read()
                 guard message.kind != UInt8(ascii: "X") else { break }
+                if self.proxy != nil, message.kind == UInt8(ascii: ProxyMessage.kind) {
+                    try self.checkLogin()
+                    try self.answerProxy(message.body)
+                    self.isBetweenQueries = true
+                    continue
+                }
                 if self.request == nil { self.request = (monotonicNow(), false) }
                 try self.checkLogin()
                 try self.handle(message)
@@ -215,7 +225,7 @@ final class PostgresSession {
     }
 
     private func sayGoodbye(_ error: PostgresError) {
-        error.write(to: &self.out, severity: "FATAL")
+        if !self.leavesToProxy { error.write(to: &self.out, severity: "FATAL") }
         try? self.flush()
     }
 
@@ -249,7 +259,8 @@ final class PostgresSession {
         var pause = 500
         while !self.stream.awaitBytes(milliseconds: pause) {
             if self.isBetweenQueries { try? self.sql?.letGo() }
-            pause = 10_000
+            if let recall = self.takeRecall() { try? self.stream.write(recall) }
+            if self.proxy == nil { pause = 10_000 }
         }
     }
 
@@ -336,6 +347,7 @@ final class PostgresSession {
                 hasFailed: request.hasFailed)
         }
         if self.block == .idle, let mailbox { for notice in mailbox.take() { notice.write(to: &self.out) } }
+        if let recall = self.takeRecall() { self.out.raw(recall) }
         self.out.message("Z") { buffer in
             switch self.block {
             case .idle, .implicit: buffer.byte(UInt8(ascii: "I"))
@@ -425,6 +437,7 @@ final class PostgresSession {
         }
         self.facts.user = user
         try self.refuseIfCutOff(parameters)
+        try self.admitProxy(parameters)
         let unknown = parameters.keys.filter { $0.startsExactly(with: "_pq_.") }.sorted()
         if version != Self.protocolVersion || !unknown.isEmpty {
             self.out.message("v") { buffer in
@@ -454,7 +467,8 @@ final class PostgresSession {
         try self.checkAccess(to: database, named: name)
         self.facts.database = name
         self.open(database)
-        try self.takeSettings(parameters)
+        try self.takeSettings(parameters.filter { $0.key != ProxyMessage.parameter })
+        self.welcomeProxy(to: database)
         self.settings.user = user
         for name in Settings.reported { self.report(name) }
         self.out.message("K") { buffer in

@@ -152,6 +152,9 @@ struct Settings {
         "iso", "sql", "postgres", "german", "dmy", "mdy", "ymd", "european", "us",
     ]
 
+    /// Those that the login or the session has set, sorted by name.
+    var changed: [(name: String, value: String)] { self.values.sorted { $0.key < $1.key }.map { ($0.key, $0.value) } }
+
     /// What is set by now holds from the session's start on.
     mutating func begin() { self.initial = self.values }
 

@@ -1,7 +1,10 @@
-import PostgresMessages
-
-/// A whole message of PostgreSQL's protocol, of the few that the node itself reads or writes.
+/// A whole message of PostgreSQL's protocol, of the few that a node or a proxy itself reads or writes.
 package struct PostgresMessage: Sendable {
+    // A connection's first packet has one of these in place of a protocol's version.
+    package static let cancelRequestCode: Int32 = 80_877_102
+    package static let tlsRequestCode: Int32 = 80_877_103
+    package static let gssRequestCode: Int32 = 80_877_104
+
     package var kind: Unicode.Scalar
     package var body: [UInt8]
 
@@ -33,26 +36,22 @@ package struct PostgresMessage: Sendable {
         PostgresMessage(kind: "E", body: Self.strings(["SFATAL", "VFATAL", "C" + code, "M" + text, "H" + hint, ""]))
     }
 
+    /// Whether a startup packet asks for a replication connection.
+    package static func isReplication(_ parameters: [String: String]) -> Bool {
+        !["0", "false", "off", "no"].contains(parameters["replication"] ?? "0")
+    }
+
     /// Of an `ErrorResponse`.
-    package var failure: Failure {
-        func field(_ name: Unicode.Scalar) -> String? {
-            let field = self.body.split(separator: 0).first { $0.first == UInt8(ascii: name) }
-            return field.map { String(decoding: $0.dropFirst(), as: UTF8.self) }
-        }
-        return Failure(field("M") ?? "an error without a message", code: field("C"))
+    package func field(_ name: Unicode.Scalar) -> String? {
+        let field = self.body.split(separator: 0).first { $0.first == UInt8(ascii: name) }
+        return field.map { String(decoding: $0.dropFirst(), as: UTF8.self) }
     }
 }
 
-extension Wire {
-    private static let maxPacketBytes: UInt64 = 64 << 10
-
-    package func readPacket(_ keepWaiting: KeepWaiting) throws -> [UInt8] {
-        let length = try self.read(4, keepWaiting)[...].bigEndian
-        guard length >= 4, length <= Self.maxPacketBytes else { throw Failure("invalid message length") }
-        return try self.read(Int(length) - 4, keepWaiting)
-    }
-
-    package func readMessage(_ keepWaiting: KeepWaiting) throws -> PostgresMessage {
-        PostgresMessage(kind: Unicode.Scalar(try self.read(1, keepWaiting)[0]), body: try self.readPacket(keepWaiting))
+extension [PostgresMessage] {
+    /// Of `ParameterStatus` messages. A driver may check each value, so it must not get one that a later report replaces.
+    package var latestReports: [PostgresMessage] {
+        var names: Set<ArraySlice<UInt8>> = []
+        return self.reversed().filter { names.insert($0.body.prefix { $0 != 0 }).inserted }.reversed()
     }
 }
