@@ -127,7 +127,8 @@ let embedded = folder(
             "PostgresServer",
             [
                 "Accounts", "AdminAPI", "Authentication", "CPCRE", "CUTF8Proc", "Database", "Digests", "Formats",
-                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresMessages", "PostgresRelay", "Replication",
+                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresMessages",
+                "PostgresRelay", "Replication",
                 "SQLText", "TLS", "Telemetry", logging,
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -256,7 +257,8 @@ let tools = folder(
         layer(
             "Proxy",
             [
-                "AdminAPI", "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy",
+                "AdminAPI", "ByteText", "Client", "Listening", "Platform", "PostgresMessages", "PostgresProxy",
+                "ProxyRouting", "RedisProxy",
                 "RedisServer", "Replication", "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
@@ -296,7 +298,9 @@ let testTargets: [Target] = [
     tests(of: "PostgresLanguage"),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
-    tests(of: "StockPostgres", ["AdminAPI", "Locking", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", logging]),
+    tests(
+        of: "StockPostgres",
+        ["AdminAPI", "Locking", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", logging]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
     tests(of: "Platform"),

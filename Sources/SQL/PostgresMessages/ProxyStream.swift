@@ -36,7 +36,8 @@ package struct ProxyStream: Sendable {
         (self.header.first ?? rest.first) == UInt8(ascii: ProxyMessage.kind)
     }
 
-    private mutating func takeOwn(from rest: inout ArraySlice<UInt8>) throws(MessageScanner.Malformed) -> ProxyMessage? {
+    private mutating func takeOwn(from rest: inout ArraySlice<UInt8>) throws(MessageScanner.Malformed) -> ProxyMessage?
+    {
         self.body += try self.takeBody(from: &rest)
         guard self.body.count + self.remaining <= ProxyMessage.maxBodyBytes else { throw MessageScanner.Malformed() }
         guard self.isAtEndOfMessage else { return nil }
@@ -45,7 +46,9 @@ package struct ProxyStream: Sendable {
     }
 
     /// Removes what `rest` has of the message under way, and returns the part that is of its body.
-    private mutating func takeBody(from rest: inout ArraySlice<UInt8>) throws(MessageScanner.Malformed) -> ArraySlice<UInt8> {
+    private mutating func takeBody(from rest: inout ArraySlice<UInt8>) throws(MessageScanner.Malformed) -> ArraySlice<
+        UInt8
+    > {
         if self.header.count < MessageScanner.headerBytes {
             let part = rest.prefix(MessageScanner.headerBytes - self.header.count)
             self.header += part

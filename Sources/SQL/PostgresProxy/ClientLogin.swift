@@ -38,7 +38,8 @@ package struct ClientLogin: Sendable {
             if let password {
                 guard let message = try self.inbox.takeMessage(ofAtMost: Self.maxPacketBytes) else { return nil }
                 guard message.kind == "p", Self.isProof(message.body, of: password) else {
-                    return Self.refusal("28P01", "password authentication failed", "Give the password in the proxy's file.")
+                    return Self.refusal(
+                        "28P01", "password authentication failed", "Give the password in the proxy's file.")
                 }
             }
             return .begin(parameters: parameters, rest: Array(self.inbox.bytes))

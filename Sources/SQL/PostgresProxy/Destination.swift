@@ -17,7 +17,9 @@ struct Destination: Sendable {
         let given = parameters["database"].flatMap { $0.isEmpty ? nil : $0 }
         self.parameters = parameters
         self.database = given ?? defaultDatabase ?? user
-        if [user, "postgres"].contains(self.database), self.database != defaultDatabase { self.fallback = defaultDatabase }
+        if [user, "postgres"].contains(self.database), self.database != defaultDatabase {
+            self.fallback = defaultDatabase
+        }
     }
 
     /// It is a replication connection, which is one endless request.

@@ -17,7 +17,8 @@ struct Inbox: Sendable {
         return PostgresMessage(kind: Unicode.Scalar(kind), body: body)
     }
 
-    private mutating func takeBody(after offset: Int, ofAtMost limit: Int) throws(MessageScanner.Malformed) -> [UInt8]? {
+    private mutating func takeBody(after offset: Int, ofAtMost limit: Int) throws(MessageScanner.Malformed) -> [UInt8]?
+    {
         let packet = self.bytes.dropFirst(offset)
         guard packet.count >= 4 else { return nil }
         let length = Int(packet.prefix(4).bigEndian)

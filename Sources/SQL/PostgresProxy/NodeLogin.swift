@@ -110,7 +110,8 @@ struct NodeLogin: Sendable {
         guard let server else { throw MessageScanner.Malformed() }
         return .arrive(
             Arrival(
-                server: server, key: self.key, reports: self.reports, checkpoint: checkpoint, isRecalled: self.isRecalled,
+                server: server, key: self.key, reports: self.reports, checkpoint: checkpoint,
+                isRecalled: self.isRecalled,
                 rest: self.inbox.bytes))
     }
 }

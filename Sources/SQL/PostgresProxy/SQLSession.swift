@@ -144,7 +144,8 @@ package struct SQLSession: Sendable {
     /// Since when it has been idle, if it is time to `ask` it.
     package func awaitsQuestion(now: Instant) -> Instant? {
         guard now - self.activeAt >= Self.idleTime, !self.hasCheckpoint, self.held.isEmpty, self.conversation.isAtRest,
-            let attachment, attachment.exchange == nil, attachment.wasAsked == (false, false), !self.destination.isStream
+            let attachment, attachment.exchange == nil, attachment.wasAsked == (false, false),
+            !self.destination.isStream
         else { return nil }
         return self.activeAt
     }
@@ -338,7 +339,8 @@ package struct SQLSession: Sendable {
     private mutating func connect() {
         self.attempts += 1
         let nonce = "\(Hexadecimal.encode(self.secret.dropFirst(4).dropLast()))\(self.attempts)"
-        let login = NodeLogin(password: self.access.password, self.saltedPasswords, nonce: nonce, checkpoint: self.checkpoint)
+        let login = NodeLogin(
+            password: self.access.password, self.saltedPasswords, nonce: nonce, checkpoint: self.checkpoint)
         self.link = .loggingIn(login)
         self.effects += [.connect, .send(self.destination.startupPacket(user: self.access.user))]
     }

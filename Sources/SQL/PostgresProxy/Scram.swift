@@ -56,7 +56,9 @@ struct Scram: Sendable {
 
     /// Whether the server's last message proves that it knows the password too.
     func accepts(_ proof: ArraySlice<UInt8>) -> Bool {
-        guard let serverSignature, let given = Self.attribute("v", of: proof).flatMap(Base64.decode) else { return false }
+        guard let serverSignature, let given = Self.attribute("v", of: proof).flatMap(Base64.decode) else {
+            return false
+        }
         return areEqualInConstantTime(given, serverSignature)
     }
 

@@ -21,7 +21,9 @@ extension Wire {
         guard length > limit else {
             return PostgresMessage(kind: Unicode.Scalar(header[0]), body: try self.read(length, keepWaiting))
         }
-        for start in stride(from: 0, to: length, by: limit) { _ = try self.read(min(limit, length - start), keepWaiting) }
+        for start in stride(from: 0, to: length, by: limit) {
+            _ = try self.read(min(limit, length - start), keepWaiting)
+        }
         return nil
     }
 }

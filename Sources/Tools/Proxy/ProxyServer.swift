@@ -43,6 +43,7 @@ final class ProxyServer {
     private static let longestDrain = TimeAmount.seconds(10)
 
     let nodes: NodeWatch
+    let sql = SQLClients()
     private let loop: any EventLoop
     var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
     private var listeners: [any Channel] = []
@@ -61,6 +62,7 @@ final class ProxyServer {
         let now = Instant.current
         self.nodes.tick(now: now)
         for client in self.clients.values { client.tick(now: now) }
+        self.sql.tick(now: now)
     }
 
     func reload(_ access: ClusterAccess) {
@@ -130,7 +132,7 @@ final class ProxyServer {
             return try RedisClientConnection.serve(channel, for: self)
 
         case .postgres:
-            return nil
+            return try SQLClientConnection.serve(channel, for: self)
 
         case .s3:
             return nil
@@ -148,7 +150,7 @@ final class ProxyServer {
     private var status: ProxyStatus {
         ProxyStatus(
             clients: self.clients.count, servingNodes: self.nodes.choice.wellCount, nodeChanges: self.nodes.changeCount,
-            reconnections: self.moveCount)
+            reconnections: self.moveCount, resumableSessions: self.sql.resumableCount)
     }
 }
 

@@ -7,6 +7,7 @@ struct ProxyStatus {
     var servingNodes: Int
     var nodeChanges: Int
     var reconnections: Int
+    var resumableSessions: Int
 
     /// In Prometheus's text format.
     var metrics: String {
@@ -15,6 +16,7 @@ struct ProxyStatus {
             ("serving_nodes", "gauge", self.servingNodes, "Nodes that answer and accept the proxy."),
             ("node_changes_total", "counter", self.nodeChanges, "Changes of the node that new clients go to."),
             ("reconnections_total", "counter", self.reconnections, "Attempts to move a client to another node."),
+            ("sql_resumable_sessions", "gauge", self.resumableSessions, "Idle SQL sessions whose state is known."),
         ]
         return families.map { suffix, kind, value, help in
             let name = "kintsugi_proxy_" + suffix

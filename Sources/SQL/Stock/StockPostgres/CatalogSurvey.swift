@@ -27,7 +27,8 @@ struct CatalogSurvey {
     /// While it is, no other is made for idle sessions. So surveys take at most a fiftieth of the time.
     var isRecent: Bool { .now - self.began < max(.seconds(1), 50 * self.duration) }
 
-    private static func readCode(_ sql: AdminSession, _ keepWaiting: KeepWaiting) throws -> Result<StoredCode, Failure> {
+    private static func readCode(_ sql: AdminSession, _ keepWaiting: KeepWaiting) throws -> Result<StoredCode, Failure>
+    {
         if let obstacle = try sql.run(HandoverSurvey.obstacle, keepWaiting).first { return .failure(Failure(obstacle)) }
         var code = StoredCode()
         var culprit: String?

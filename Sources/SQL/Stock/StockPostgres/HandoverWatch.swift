@@ -82,7 +82,9 @@ final class HandoverWatch: Sendable {
     /// Returns one of this term that began at `since` or later.
     ///
     /// - Parameter mayBeOlder: a recent one will do too.
-    func survey(of space: PostgresSpace, _ record: FailoverRecord, since: Instant, mayBeOlder: Bool) throws -> CatalogSurvey {
+    func survey(of space: PostgresSpace, _ record: FailoverRecord, since: Instant, mayBeOlder: Bool) throws
+        -> CatalogSurvey
+    {
         try self.latestSurvey.quietly { latest in
             if let latest, latest.term == record.term, latest.began >= since || mayBeOlder && latest.isRecent {
                 return Result<CatalogSurvey, any Error>.success(latest)

@@ -1,5 +1,8 @@
+import Formats
+import Journal
 import Locking
 import Logging
+import Node
 import PostgresFailover
 import PostgresMessages
 import PostgresRelay

@@ -10,6 +10,7 @@ struct EmbeddedCheckpoint {
         var givenTypes: [Int: PostgresType]
         /// The same as the client was told them.
         var toldTypes: [Int: PostgresType]
+        var parameterCount: Int
         /// See `Prepared.signature`.
         var signature: String
     }
@@ -32,6 +33,7 @@ struct EmbeddedCheckpoint {
             for text in [statement.name, statement.text, statement.signature] { fields.add(text) }
             Self.write(statement.givenTypes, to: &fields)
             Self.write(statement.toldTypes, to: &fields)
+            fields.add(statement.parameterCount)
         }
         return ProxyMessage.Checkpoint(state: fields.bytes)
     }
@@ -56,19 +58,16 @@ extension EmbeddedCheckpoint {
                 let (name, text, signature) = (try fields.text(), try fields.text(), try fields.text())
                 return PreparedStatement(
                     name: name, text: text, givenTypes: try Self.types(from: &fields),
-                    toldTypes: try Self.types(from: &fields), signature: signature)
+                    toldTypes: try Self.types(from: &fields), parameterCount: min(try fields.number(), Int(UInt16.max)),
+                    signature: signature)
             }
         } catch { return nil }
     }
 
     private static func types(from fields: inout FieldReader) throws -> [Int: PostgresType] {
-        let entries = try fields.all { fields in
-            let number = try fields.number()
-            guard (1...Int(UInt16.max)).contains(number), let type = PostgresType(oid: UInt32(clamping: try fields.number()))
-            else { throw MessageScanner.Malformed() }
-            return (number, type)
-        }
-        return Dictionary(entries) { $1 }
+        let entries = try fields.all { (try $0.number(), UInt32(clamping: try $0.number())) }
+        guard entries.allSatisfy({ (1...Int(UInt16.max)).contains($0.0) }) else { throw MessageScanner.Malformed() }
+        return Dictionary(entries) { $1 }.compactMapValues { PostgresType(oid: $0) }
     }
 }
 

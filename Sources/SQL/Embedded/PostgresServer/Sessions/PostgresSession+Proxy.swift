@@ -21,7 +21,9 @@ extension PostgresSession {
         guard parameters[ProxyMessage.parameter] != nil else { return }
         self.login.noteProxy()
         self.proxy = Proxy()
-        guard !PostgresMessage.isReplication(parameters), let roster = self.server.options.router?.proxies else { return }
+        guard !PostgresMessage.isReplication(parameters), let roster = self.server.options.router?.proxies else {
+            return
+        }
         guard let entry = roster.enter() else { throw PostgresError("57P03", "this node stops") }
         self.proxy?.entry = entry
     }
@@ -89,10 +91,10 @@ extension PostgresSession {
             history.identity == self.proxy?.history, isParting || !history.mayLoseWrites
         else { return nil }
         let statements = self.statements.map { name, prepared in
-            let told = (0..<prepared.parameterCount).map { ($0 + 1, prepared.parameter($0 + 1)) }
-            return EmbeddedCheckpoint.PreparedStatement(
+            EmbeddedCheckpoint.PreparedStatement(
                 name: name.text, text: prepared.text, givenTypes: prepared.types,
-                toldTypes: Dictionary(uniqueKeysWithValues: told), signature: prepared.signature)
+                toldTypes: prepared.statement.parameters, parameterCount: prepared.parameterCount,
+                signature: prepared.signature)
         }
         return EmbeddedCheckpoint(isParting: isParting, settings: self.settings.changed, statements: statements)
             .encoded(mark: self.mark(history.identity))
@@ -129,9 +131,11 @@ extension PostgresSession {
         outdated.parameters = statement.toldTypes
         let standIn = Prepared(
             text: statement.text, types: statement.givenTypes, statement: outdated, version: try self.schemaVersion(),
-            columns: [], parameterCount: statement.toldTypes.count)
+            columns: [], parameterCount: statement.parameterCount)
         do {
-            guard let renewed = try self.renew(standIn), renewed.signature == statement.signature else { return standIn }
+            guard let renewed = try self.renew(standIn), renewed.signature == statement.signature else {
+                return standIn
+            }
             return renewed
         } catch  where !(error is DatabaseError) {
             return standIn

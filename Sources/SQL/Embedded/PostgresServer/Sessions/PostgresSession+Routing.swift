@@ -28,7 +28,8 @@ extension PostgresSession {
             hasRights: { account == nil || self.renewLogin(knowing: &renewedFor) })
         client.readsStale = mode == "stale"
         if let proxy {
-            client.proxy = RoutedProxy(isRecalled: { proxy.entry?.isRecalled == true }, isDismissed: { self.isDismissed })
+            client.proxy = RoutedProxy(
+                isRecalled: { proxy.entry?.isRecalled == true }, isDismissed: { self.isDismissed })
         }
         guard let account else { return client }
         client.user = RoutedUser(name: account.name, generation: self.server.options.authenticator.table.generation)
