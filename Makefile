@@ -57,7 +57,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: quick-build test-setup check-swift check-python check-quick-python
 .PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers scale
+.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers scale figures
 
 help:
 	@echo "make check        lint and test the modules with uncommitted changes, or with changes SINCE=COMMIT"
@@ -110,6 +110,7 @@ help:
 	@echo "  release         the same under the release's number alone, with their checksums"
 	@echo "  workflows       check the GitHub Actions workflows (needs actionlint)"
 	@echo "  containers      check the container files, and run their command lines in namespaces (needs root)"
+	@echo "  figures         measure the manual's figures in ten minutes, and write them (ONLY=section, ROUNDS, RESUME=1; needs root)"
 	@echo "  bench           compare throughput and latency with Redis"
 	@echo "  peers           compare with PostgreSQL, Valkey (VALKEY=PATH) and a minimal log, and count instructions (ONLY=ROW)"
 	@echo "  bars            measure the cache's failover, throughput, memory and restart time"
@@ -143,7 +144,7 @@ backups: test-setup $(NEEDS_DEBUG) $(PYTHON)
 containers: $(NEEDS_FAST) $(PYTHON)
 	hadolint packaging/containers/Containerfile
 	docker-compose --file packaging/containers/compose.yaml config --quiet
-	kubernetes-validate --strict packaging/containers/kubernetes.yaml
+	kubernetes-validate --strict packaging/containers/kubernetes.yaml packaging/containers/kubernetes-proxy.yaml
 	unshare --net --pid --fork --mount-proc env $(HARNESS) packaging/containers/check.py '$(FAST_PROGRAM)'
 
 setup:
@@ -429,6 +430,11 @@ docs:
 	@tools/setup.sh build
 	$(TESTED_BUILD) --target KintsugiTesting
 	@tools/manual/docc.sh $(TESTED)
+
+figures: $(NEEDS_FAST) $(PYTHON)
+	@tools/setup.sh figures
+	@$(HARNESS) -m figures --kintsugi '$(FAST_PROGRAM)' $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+		$(if $(KEYS),--keys $(KEYS)) $(if $(RESUME),--resume)
 
 bench: $(NEEDS_FAST)
 	@Benchmarks/bench.py --program '$(abspath $(FAST_PROGRAM))'

@@ -60,12 +60,12 @@ def read(path, default=""):
         return default
 
 
-def machine():
+def machine(folder=ROOT):
     """One paragraph on the machine."""
     model = next((l.split(":")[1].strip() for l in read("/proc/cpuinfo").splitlines() if l.startswith("model name")), "?")
     memory = int(read("/proc/meminfo").split()[1]) / (1 << 20)
     mounts = [l.split()[:3] for l in read("/proc/mounts").splitlines()]
-    under = [m for m in mounts if (ROOT + "/").startswith(m[1].rstrip("/") + "/")]
+    under = [m for m in mounts if (folder + "/").startswith(m[1].rstrip("/") + "/")]
     device, _, kind = max(under, key=lambda m: len(m[1])) if under else ("?", "", "?")
     system = next((l.split("=")[1].strip('"') for l in read("/etc/os-release").splitlines() if l.startswith("PRETTY_NAME")), "?")
     virtual = " (virtual)" if " hypervisor" in read("/proc/cpuinfo") else ""

@@ -17,6 +17,7 @@ import random
 import re
 import shutil
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -45,16 +46,23 @@ end
 
 
 class Server:
-    def __init__(self, address, key, secret):
-        self.address, self.key, self.secret = address, key, secret
+    def __init__(self, address, key, secret, authority=None):
+        self.address, self.key, self.secret, self.authority = address, key, secret, authority
+        self.url = f"{'https' if authority else 'http'}://{address}"
         self.s3 = boto3.client(
             "s3",
-            endpoint_url=f"http://{address}",
+            endpoint_url=self.url,
+            verify=authority,
             aws_access_key_id=key,
             aws_secret_access_key=secret,
             region_name="us-east-1",
             config=Config(signature_version="s3v4"),
         )
+
+    def connect(self):
+        if not self.authority:
+            return http.client.HTTPConnection(self.address, timeout=120)
+        return http.client.HTTPSConnection(self.address, timeout=120, context=ssl.create_default_context(cafile=self.authority))
 
     def path(self, method, key):
         url = self.s3.generate_presigned_url(method, Params={"Bucket": BUCKET, "Key": key}, ExpiresIn=3600)
@@ -162,7 +170,7 @@ def requests(server, method, wanted, connections=32, size=4096):
             file.writelines(url + "\n" for url in wanted)
         with open(script, "w", encoding="utf-8") as file:
             file.write(WRK.format(urls=urls, size=size, method=method, body="body" if method == "PUT" else "nil"))
-        command = ["wrk", "-t1", f"-c{connections}", f"-d{SECONDS}s", "--latency", "-s", script, f"http://{server.address}"]
+        command = ["wrk", "-t1", f"-c{connections}", f"-d{SECONDS}s", "--latency", "-s", script, server.url]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 

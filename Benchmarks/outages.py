@@ -15,45 +15,31 @@ import re
 import shutil
 import statistics
 import tempfile
-import threading
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 import boto3
 import botocore.config
-import botocore.exceptions
 import psycopg
 
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port
 from harness.nodes import NODES, eventually
 from harness.sickness import stopped
+from harness.writer import Write, Writer, inserts
 
 DISK_MEGABYTES = 1000
-ERRORS = (psycopg.Error, botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError)
 LOG_LINE = re.compile(r"^([\d-]{10})[T ]([\d:.]{12})\S* (.*)", re.MULTILINE)
-# Writes one item through a node.
-Write = Callable[[int], None]
 
 
 def connect(node: int, database: str) -> psycopg.Connection[Any]:
     return psycopg.connect(f"postgresql://bench:{PASSWORD}@{host(node)}:{port('postgres')}/{database}", autocommit=True)
 
 
-def inserts(database: str) -> Write:
-    sessions: dict[int, psycopg.Connection[Any]] = {}
-
-    def write(node: int) -> None:
-        session = sessions.pop(node, None) or connect(node, database)
-        with contextlib.ExitStack() as after_failure:
-            after_failure.callback(session.close)
-            session.execute("insert into items values (1)")
-            after_failure.pop_all()
-        sessions[node] = session
-
-    return write
+def inserts_into(database: str) -> Write:
+    return inserts(lambda node: connect(node, database))
 
 
 def puts(cluster: RoutedCluster, size: int) -> Write:
@@ -67,46 +53,6 @@ def puts(cluster: RoutedCluster, size: int) -> Write:
         clients[node].put_object(Bucket="files", Key=f"item-{size}", Body=os.urandom(size))
 
     return write
-
-
-class Writer:
-    """Writes until its `with` block ends. After an error it takes the next of its nodes."""
-
-    def __init__(self, write: Write, nodes: list[int], pause: float) -> None:
-        self.acknowledged: list[float] = []
-        self.failed: list[float] = []
-        self._is_over = threading.Event()
-        self._thread = threading.Thread(target=self._run, args=[write, nodes, pause], daemon=True)
-
-    def __enter__(self) -> Self:
-        self._thread.start()
-        self.await_write()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._is_over.set()
-        self._thread.join()
-
-    def await_write(self) -> None:
-        wanted = len(self.acknowledged) + 3
-        eventually("a write", lambda: len(self.acknowledged) >= wanted)
-
-    def await_recovery(self) -> tuple[float, float]:
-        """When it got its first error, and when its next write was acknowledged."""
-        failed = eventually("an error", lambda: self.failed)[0]
-        self.await_write()
-        return failed, min(moment for moment in self.acknowledged if moment > failed)
-
-    def longest_pause(self) -> float:
-        return max(later - earlier for earlier, later in itertools.pairwise(self.acknowledged))
-
-    def _run(self, write: Write, nodes: list[int], pause: float) -> None:
-        while not self._is_over.wait(pause):
-            try:
-                write(nodes[len(self.failed) % len(nodes)])
-                self.acknowledged.append(time.time())
-            except ERRORS:
-                self.failed.append(time.time())
 
 
 def create(cluster: RoutedCluster, name: str, kind: str, reads: str | None) -> None:
@@ -147,7 +93,7 @@ def lose_primary(cluster: RoutedCluster, options: argparse.Namespace) -> dict[st
         others = [node for node in NODES if node != primary]
         # The former primary may still be catching up.
         time.sleep(2)
-        with Writer(inserts("stock"), others, pause=0.005) as writer, contextlib.ExitStack() as healing:
+        with Writer(inserts_into("stock"), others, pause=0.005) as writer, contextlib.ExitStack() as healing:
             began = time.time()
             if fault == "killed":
                 cluster.kill(primary)
@@ -170,8 +116,8 @@ def all_writes(cluster: RoutedCluster, reads: str | None) -> dict[str, Callable[
     for name, kind in {"stock": "postgres", "embedded": "database", "files": "files"}.items():
         create(cluster, name, kind, reads)
     return {
-        "stock PostgreSQL": lambda: inserts("stock"),
-        "embedded database": lambda: inserts("embedded"),
+        "stock PostgreSQL": lambda: inserts_into("stock"),
+        "embedded database": lambda: inserts_into("embedded"),
         "S3, 2 KB": lambda: puts(cluster, 2000),
         "S3, 200 KB": lambda: puts(cluster, 200_000),
     }

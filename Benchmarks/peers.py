@@ -65,6 +65,13 @@ LOADS = {
 COUNTED_KEYS = 1000
 
 
+class Login(NamedTuple):
+    """The files that a client needs for a cluster with TLS and a password."""
+
+    authority: Path
+    password: Path
+
+
 @dataclass
 class Target:
     """Where a load goes."""
@@ -76,6 +83,7 @@ class Target:
     database: str
     # The replicas for which a client has to ask with WAIT.
     awaited: int = 0
+    login: Login | None = None
 
 
 class Turn(NamedTuple):
@@ -128,14 +136,17 @@ class Generator:
 
     def fill(self, kind: str, target: Target) -> Target:
         if kind == "cache":
-            self.bench(target, target.port(), keys=KEYS, preload=KEYS, requests=1, connections=16)
+            self.bench(target, target.port(), keys=KEYS, preload=KEYS, requests=1, connections=16, limit=10 * TIMEOUT)
         else:
             self._run_pgbench(target, target.port(), "--initialize", "--quiet", f"--scale={SCALES[kind]}")
         return target
 
     def bench(self, target: Target, port: int, **options: object) -> Any:
-        selection = {} if target.database == "0" else {"databases": target.database}
-        result = arrangements.bench(self._kintsugi, f"{HOST}:{port}", warm_up=0, **selection, **options)
+        if target.database != "0":
+            options["databases"] = target.database
+        if target.login:
+            options |= {"tls_ca": target.login.authority, "password_file": target.login.password}
+        result = arrangements.bench(self._kintsugi, f"{HOST}:{port}", warm_up=0, **options)
         if result["errors"]:
             raise Failure(f"the load had errors: {result}")
         return result
@@ -150,14 +161,24 @@ class Generator:
         else:
             words = [f"--builtin={load.operation}", f"--client={load.clients}", f"--time={seconds}"]
             output = self._run_pgbench(target, port, "--no-vacuum", "--protocol=prepared", *words)
-            rate = float(re.findall(r"tps = ([\d.]+)", output)[0])
             requests = int(re.findall(r"actually processed: (\d+)", output)[0])
+            rate = float(re.findall(r"tps = ([\d.]+)", output)[0]) if requests else 0
+        if not requests:
+            # On a busy machine, the clients can need the whole turn to connect.
+            if seconds > TIMEOUT:
+                raise Failure(f"{load.title}: no request was answered in {seconds} s")
+            return self.take_turn(load, target, 2 * seconds)
         # Until the sessions' processes have ended, and count as their parent's.
         time.sleep(0.1)
         return Turn(rate, (processor_seconds(target.pids) - before) / requests)
 
     def _run_pgbench(self, target: Target, port: int, *words: str) -> str:
-        login = f"host={HOST} port={port} user={rivals.PostgreSQL.USER} dbname={target.database} sslmode=disable"
+        login = f"host={HOST} port={port} user={rivals.PostgreSQL.USER} dbname={target.database}"
+        if target.login:
+            password = target.login.password.read_text()
+            login += f" sslmode=verify-full sslrootcert={target.login.authority} password={password}"
+        else:
+            login += " sslmode=disable"
         command = [self._pgbench, *words, login]
         done = subprocess.run(command, capture_output=True, text=True, timeout=5 * TIMEOUT, check=False)
         if done.returncode:

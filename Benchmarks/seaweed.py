@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import objects
-from harness.nodes import HOST, NODES, Cluster, eventually
+from harness.nodes import HOST, NODES, Cluster, Failure, eventually
 
 LARGE_BYTES = 64 << 20
 SMALL_KEYS = [f"small/{number}" for number in range(2000)]
@@ -74,10 +74,10 @@ def git(tree: Path, *words: str) -> None:
     subprocess.run(["git", "-C", tree, *words], check=True, stdout=subprocess.DEVNULL)
 
 
-def fill_bucket(server: objects.Server) -> None:
+def fill_bucket(server: objects.Server, small_keys: list[str] = SMALL_KEYS) -> None:
     server.s3.create_bucket(Bucket=objects.BUCKET)
     server.s3.put_object(Bucket=objects.BUCKET, Key="large", Body=os.urandom(LARGE_BYTES))
-    for key in SMALL_KEYS:
+    for key in small_keys:
         server.s3.put_object(Bucket=objects.BUCKET, Key=key, Body=b"x" * 4096)
 
 
@@ -93,7 +93,7 @@ def request_rate(server: objects.Server, method: str, paths: list[str], connecti
     report = objects.requests(server, method, paths, connections)
     rate = re.search(r"Requests/sec:\s+(\S+)", report)
     if rate is None or "Non-2xx" in report:
-        raise SystemExit(report)
+        raise Failure(report)
     return float(rate.group(1))
 
 
@@ -105,19 +105,22 @@ def call_rate(call: Callable[[], None]) -> float:
     return count / (time.monotonic() - began)
 
 
-def large_put_rate(server: objects.Server) -> float:
+def large_rate(server: objects.Server, method: str) -> float:
     """Not by wrk, which would drop the unfinished last one of a few requests."""
-    contents, (path,) = os.urandom(LARGE_BYTES), objects.paths(server, "PUT", ["upload"])
-    connection = http.client.HTTPConnection(server.address, timeout=120)
+    is_upload = method == "PUT"
+    contents = os.urandom(LARGE_BYTES) if is_upload else None
+    (path,) = objects.paths(server, method, ["upload" if is_upload else "large"])
+    with contextlib.closing(server.connect()) as connection:
+        return call_rate(lambda: request(connection, method, path, contents))
 
-    def put() -> None:
-        connection.request("PUT", path, body=contents)
-        with connection.getresponse() as answer:
-            if (text := answer.read()) or answer.status != http.HTTPStatus.OK:
-                raise SystemExit(f"PUT: {answer.status} {text!r}")
 
-    with contextlib.closing(connection):
-        return call_rate(put)
+def request(connection: http.client.HTTPConnection, method: str, path: str, contents: bytes | None) -> None:
+    connection.request(method, path, body=contents)
+    with connection.getresponse() as answer:
+        text = answer.read()
+    is_refused = answer.status != http.HTTPStatus.OK or (method == "PUT" and text)
+    if is_refused:
+        raise Failure(f"{method}: {answer.status} {text!r}")
 
 
 def measure(server: objects.Server, tree: Path | None) -> dict[str, float]:
@@ -126,8 +129,8 @@ def measure(server: objects.Server, tree: Path | None) -> dict[str, float]:
         "PUT of 4 KiB": request_rate(server, "PUT", objects.paths(server, "PUT", SMALL_KEYS), 32),
         "GET of 4 KiB": request_rate(server, "GET", objects.paths(server, "GET", SMALL_KEYS), 32),
         "listing of 1,000": request_rate(server, "GET", [listing.split(server.address, 1)[1]], 1),
-        "GET of 64 MiB": request_rate(server, "GET", objects.paths(server, "GET", ["large"]), 1),
-        "PUT of 64 MiB": large_put_rate(server),
+        "GET of 64 MiB": large_rate(server, "GET"),
+        "PUT of 64 MiB": large_rate(server, "PUT"),
     }
     if tree is not None:
         rates["git status"] = call_rate(lambda: git(tree, "status", "--short"))

@@ -8,6 +8,7 @@
 #   apps         the frameworks of `make apps`
 #   frameworks   Django, Rails, and the connection pools of Python and Java
 #   systemd      a guest that runs systemd and an NFS server
+#   figures      the peers and load generators of `make figures`
 #   package      the packaging tools
 set -euo pipefail
 missing=()
@@ -27,6 +28,12 @@ need_programs() {
 }
 need_postgres() {
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || missing+=(postgresql)
+}
+# Installs the package $3 of conda-forge in .build/$1, unless the program $2 is there already.
+need_conda() {
+  local folder
+  folder=$(realpath -m "$(dirname "$0")/../.build/$1")
+  [ -x "$folder/bin/$2" ] || micromamba create -qy -p "$folder" -c conda-forge "$3" >/dev/null 2>&1
 }
 tutorial_programs=(redis-cli:redis-tools psql:postgresql-client curl:curl openssl:openssl)
 # Headers and archives that are linked in.
@@ -68,6 +75,14 @@ elif [ "${1:-}" = frameworks ]; then
     python3-psycopg-pool default-jdk-headless libhikaricp-java libpostgresql-jdbc-java
 elif [ "${1:-}" = systemd ]; then
   need user-mode-linux systemd kmod nfs-kernel-server
+elif [ "${1:-}" = figures ]; then
+  need etcd-server patroni python3-etcd
+  need_programs redis-server:redis-server haproxy:haproxy wrk:wrk git:git fusermount3:fuse3 ip:iproute2
+  need_postgres
+  if ! need_conda valkey valkey-server valkey-server=9.1 || ! need_conda seaweedfs weed seaweedfs=4.18; then
+    echo "setup: could not install Valkey and SeaweedFS from conda-forge, which needs micromamba" >&2
+    exit 1
+  fi
 elif [ "${1:-}" = tutorial ]; then
   need_programs "${tutorial_programs[@]}"
   need_postgres
@@ -81,9 +96,8 @@ elif [ "${1:-}" != build ]; then
   # The system's own Python: the client library comes as a package for that one.
   /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3 python3-redis)
   # Debian's Valkey is too old for the commands that are compared with it. Those tests are skipped without one.
-  valkey=$(dirname "$0")/../.build/valkey
-  if [ -z "${VALKEY_SERVER:-}" ] && [ ! -x "$valkey/bin/valkey-server" ]; then
-    micromamba create -qy -p "$(realpath -m "$valkey")" -c conda-forge 'valkey-server=9.1' >/dev/null 2>&1 ||
+  if [ -z "${VALKEY_SERVER:-}" ]; then
+    need_conda valkey valkey-server valkey-server=9.1 ||
       echo "setup: no valkey-server 9.1 from conda-forge (needs micromamba); name one with VALKEY_SERVER" >&2
   fi
 fi
@@ -97,8 +111,11 @@ if ! { "${root[@]}" apt-get update && "${root[@]}" env DEBIAN_FRONTEND=nonintera
 fi
 rm -f "$log"
 # Debian starts servers of its own; the tests start theirs.
-for server in redis-server prometheus haproxy postgresql nfs-kernel-server; do
+for server in redis-server prometheus haproxy postgresql nfs-kernel-server patroni; do
   if printf '%s\n' "${missing[@]}" | grep -qx $server; then
     "${root[@]}" service $server stop >/dev/null 2>&1 || true
   fi
 done
+if printf '%s\n' "${missing[@]}" | grep -qx etcd-server; then
+  "${root[@]}" service etcd stop >/dev/null 2>&1 || true
+fi

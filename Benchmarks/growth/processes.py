@@ -18,14 +18,14 @@ def _stat(pid: int) -> list[str]:
         return []
 
 
-def _family(pid: int) -> list[int]:
+def family(pid: int) -> list[int]:
     """Returns a process and its descendants."""
     members = [pid]
     with suppress(OSError):
         for thread in os.listdir(f"/proc/{pid}/task"):
             with suppress(OSError):
                 for child in Path(f"/proc/{pid}/task/{thread}/children").read_text().split():
-                    members += _family(int(child))
+                    members += family(int(child))
     return members
 
 
@@ -47,7 +47,7 @@ def _has_exited(pid: int) -> bool:
 
 def kill(cluster: Cluster, *nodes: int) -> None:
     """Kills nodes, and waits until their descendants have followed them."""
-    members = [member for node in nodes for member in _family(cluster.pid(node))]
+    members = [member for node in nodes for member in family(cluster.pid(node))]
     cluster.kill(*nodes)
     eventually("the nodes' descendants to exit", lambda: all(map(_has_exited, members)))
 
@@ -61,7 +61,7 @@ class ProcessorClock:
 
     def _read(self) -> dict[int, float]:
         pids = map(self._cluster.pid, self._cluster.running)
-        return {pid: sum(map(_seconds_used, _family(pid))) for pid in pids}
+        return {pid: sum(map(_seconds_used, family(pid))) for pid in pids}
 
     def seconds(self) -> float:
         return sum(used - self._start.get(pid, 0) for pid, used in self._read().items())

@@ -21,6 +21,7 @@ from harness.sickness import Disk
 
 PASSWORD = "soak"
 BASE_PORT = 7000
+LOOPBACK_MTU = 65536
 CLONE_NEWNS = 0x20000
 CLONE_NEWPID = 0x20000000
 CLONE_NEWNET = 0x40000000
@@ -79,12 +80,12 @@ def isolate(folder: Path) -> None:
 
 
 @contextlib.contextmanager
-def own_network() -> Iterator[None]:
-    """This thread and its children have a loopback of their own, with an Ethernet's packet size."""
+def own_network(mtu: int = 1500) -> Iterator[None]:
+    """This thread and its children have a loopback of their own, by default with an Ethernet's packet size."""
     with Path("/proc/thread-self/ns/net").open() as usual:
         _call_libc("unshare", CLONE_NEWNET)
         try:
-            run("ip", "link", "set", "lo", "up", "mtu", 1500)
+            run("ip", "link", "set", "lo", "up", "mtu", mtu)
             yield
         finally:
             _call_libc("setns", usual.fileno(), CLONE_NEWNET)
