@@ -158,6 +158,8 @@ let s3 = folder(
     "S3",
     [
         layer("Files", ["Formats", "Replication"]),
+        // What `kintsugi proxy` decides for an S3 request, and what a node decides for such a proxy.
+        layer("S3Proxy", ["ByteText", "Digests", "Files", "Replication"]),
         layer(
             "Chunks",
             [
@@ -170,7 +172,7 @@ let s3 = folder(
             [
                 "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "Chunks", "Digests", "Files",
                 "Formats",
-                "Journal", "Listening", "Node", "Platform", "Replication", "TLS", "Telemetry", logging,
+                "Journal", "Listening", "Node", "Platform", "Replication", "S3Proxy", "TLS", "Telemetry", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
     ])
@@ -251,15 +253,16 @@ let tools = folder(
             "Simulation",
             [
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
-                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "Sharding",
+                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "S3Proxy",
+                "Sharding",
             ] + collections),
         // `kintsugi proxy`, and its choice of nodes, which knows no protocol.
         layer(
             "Proxy",
             [
                 "AdminAPI", "ByteText", "Client", "Listening", "Platform", "PostgresMessages", "PostgresProxy",
-                "ProxyRouting", "RedisProxy",
-                "RedisServer", "Replication", "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "ProxyRouting", "RedisProxy", "RedisServer", "Replication", "S3Proxy", "TLS",
+                .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),
@@ -286,6 +289,7 @@ let testTargets: [Target] = [
     tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
     tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
+    tests(of: "S3Proxy", ["Files", "Replication"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(
         of: "Database",

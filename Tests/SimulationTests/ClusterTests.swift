@@ -185,6 +185,7 @@ import Testing
         case .joinsHistories: [.archiveReplays]
         case .completesWithoutChunks: [.archiveHasChunks]
         case .holdsNoWrites: [.archiveHasOneMoment]
+        case .changesWithoutTicket, .recallsNothing: [.exactlyOnce]
         case .promotesBeforeMarker: [.promotionMissesNothing]
         case .resendsWithoutTicket: [.exactlyOnce]
         case .keepsOneReply: [.proxyHidesFaults]

@@ -30,6 +30,7 @@ import Testing
         "ProxyRouting": [],
         "RedisProxy": ["Digests"],
         "Replication": [],
+        "S3Proxy": ["Digests"],
         "SQLText": [],
     ]
 

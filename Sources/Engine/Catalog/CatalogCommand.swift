@@ -7,6 +7,10 @@ package enum CatalogCommand: Sendable {
     /// Answered with the space, as `drop` is.
     case create(SpaceTable.Wish)
     case drop(name: String)
+    /// From version 10 on. It is refused if `SpaceTable.hasDroppedAny(from:)`, so a late copy cannot bring a space back.
+    case createOnce(SpaceTable.Wish, firstGroup: UInt32)
+    /// From version 10 on. A late copy cannot drop another space of the same name.
+    case dropGroup(GroupID)
     case alter(SpaceTable.Change)
     /// For a database or a bucket, from version 7 on. 0 removes the quota.
     case setQuota(name: String, bytes: UInt64)
@@ -79,6 +83,8 @@ package enum CatalogCommand: Sendable {
         /// As `crashed`, of a crash for lack of memory.
         case ranOutOfMemory = 29
         case liftBans = 30
+        case createOnce = 50
+        case dropGroup = 51
 
         init?(of command: UnsafeRawBufferPointer) {
             guard let first = command.first else { return nil }
@@ -96,6 +102,7 @@ package enum CatalogCommand: Sendable {
             case .layout: .balancing
             case .stage, .swap, .protect: .spaceSwaps
             case .convert: .conversions
+            case .createOnce, .dropGroup: .proxyTickets
             case .setDiskQuota: .diskQuotas
             case .alterWithReads: .readLeases
             case .crashed, .halt: .crashContainment
@@ -107,7 +114,7 @@ package enum CatalogCommand: Sendable {
 
     /// Whether it drops a space, or may be needed before a drop.
     static func drops(_ command: UnsafeRawBufferPointer) -> Bool {
-        [.drop, .swap, .protect].contains(Opcode(of: command))
+        [.drop, .dropGroup, .swap, .protect].contains(Opcode(of: command))
     }
 
     private var opcode: Opcode {
@@ -115,6 +122,8 @@ package enum CatalogCommand: Sendable {
         case .report: .report
         case .create(let wish): wish.replaces == nil ? .create : .stage
         case .drop: .drop
+        case .createOnce: .createOnce
+        case .dropGroup: .dropGroup
         case .alter(let change): change.reads == nil ? .alter : .alterWithReads
         case .setQuota: .setQuota
         case .retire: .retire
@@ -152,6 +161,11 @@ package enum CatalogCommand: Sendable {
         case .create(let wish):
             out.put(wish)
             if let name = wish.replaces { out.put(name) }
+        case .createOnce(let wish, let firstGroup):
+            out.put(wish)
+            out.put(firstGroup)
+        case .dropGroup(let group):
+            out.put(group.rawValue)
         case .swap(let staged):
             out.list(staged) { $0.put($1) }
         case .convert(let staged, let keptName):

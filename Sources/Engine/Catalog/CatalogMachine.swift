@@ -95,7 +95,8 @@ package final class CatalogMachine: StateMachine, DigestedState {
             case .accounts:
                 try self.changeAccounts(&reader)
                 call.reply.append(contentsOf: Self.done)
-            case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .convert, .protect:
+            case .create, .stage, .drop, .alter, .alterWithReads, .setQuota, .setDiskQuota, .swap, .convert, .protect,
+                .createOnce, .dropGroup:
                 var reply = FieldWriter()
                 reply.put(try self.changeSpaces(opcode, &reader))
                 self.openLedger(at: call.time)
@@ -275,8 +276,11 @@ package final class CatalogMachine: StateMachine, DigestedState {
     {
         var spaces = self.spaces
         let space: Space
-        if opcode == .create || opcode == .stage, var wish = reader.wish() {
+        if [.create, .createOnce, .stage].contains(opcode), var wish = reader.wish() {
             if opcode == .stage { wish.replaces = reader.text() ?? "" }
+            if opcode == .createOnce, spaces.hasDroppedAny(from: reader.take(UInt32.self) ?? 0) {
+                throw CatalogRefusal("the space '\(wish.name)' may have been created and dropped meanwhile")
+            }
             if wish.isPlaced { wish.members.removeAll { self.register.isLeaving($0.node) } }
             if self.version >= Feature.currentFounders.version { try self.checkFounders(wish.members) }
             space = try spaces.create(wish, version: self.version, layout: self.layout)
@@ -285,7 +289,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                     strategy: part.strategy, era: 1, copies: part.group.members,
                     minCopies: part.needed(of: part.group.members.count))
             }
-        } else if opcode == .drop, let name = reader.text() {
+        } else if opcode == .drop || opcode == .dropGroup, let name = try self.nameToDrop(opcode, &reader) {
             space = try spaces.drop(name)
             for part in self.spaces.parts(of: space) { self.records[part.group.id] = nil }
         } else if opcode == .swap, let staged = reader.list({ $0.text() }) {
@@ -319,6 +323,15 @@ package final class CatalogMachine: StateMachine, DigestedState {
         }
         self.spaces = spaces
         return space
+    }
+
+    private func nameToDrop(_ opcode: CatalogCommand.Opcode, _ reader: inout FieldReader) throws(CatalogRefusal)
+        -> String?
+    {
+        guard opcode == .dropGroup else { return reader.text() }
+        guard let group = reader.take(UInt64.self) else { return nil }
+        guard let space = self.spaces[GroupID(rawValue: group)] else { throw CatalogRefusal("the space is gone") }
+        return space.name
     }
 
     /// A space is to recover by another strategy: its leader sees the wish, and carries it out (`InSyncKeeper`).

@@ -12,7 +12,7 @@ package struct SpaceTable: Equatable, Sendable {
         Space(name: "default", kind: .cache, number: 0, group: GroupConfiguration(id: .default, members: []))
     ]
     /// A group is never given out again, and a number only to a restore that names it.
-    private var nextGroup: UInt32 = 2
+    package private(set) var nextGroup: UInt32 = 2
     private var nextNumber = Self.firstNumber
 
     /// - Parameter strategy: of `default`.
@@ -38,6 +38,12 @@ package struct SpaceTable: Equatable, Sendable {
     /// Whether a group was, and is no more. Of one that this copy of the catalog has not heard of yet it is not said.
     package func hasDropped(_ group: GroupID) -> Bool {
         group != .system && group.rawValue >> 32 < UInt64(self.nextGroup) && self[group] == nil
+    }
+
+    /// Whether a space was created after `nextGroup` had this value, and is gone again. O(spaces).
+    package func hasDroppedAny(from first: UInt32) -> Bool {
+        let kept = self.spaces.count { $0.group.id >= GroupID(space: first, shard: 0) }
+        return kept < Int(self.nextGroup) - Int(first)
     }
 
     /// What a user may ask for.

@@ -22,9 +22,13 @@ extension Runtime {
     }
 
     /// So that the drop can be undone.
-    func dropOnceArchived(_ name: String, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+    ///
+    /// - Parameter group: no other space of that name is dropped.
+    func dropOnceArchived(
+        _ name: String, group: GroupID? = nil, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
         self.awaitArchive(of: self.droppable([name])) { isArchived in
-            guard !isArchived else { return self.change(.drop(name: name), answer) }
+            guard !isArchived else { return self.change(group.map { .dropGroup($0) } ?? .drop(name: name), answer) }
             let reason = """
                 the archive lacks the last writes to '\(name)', so nothing is dropped: see `kintsugi backup status`, or give \
                 them up with `kintsugi space drop \(name) --force`

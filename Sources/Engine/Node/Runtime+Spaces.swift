@@ -102,19 +102,25 @@ extension Runtime: SpaceDirectory {
     }
 
     /// Answers once a read of the new space has succeeded here.
-    func create(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+    ///
+    /// - Parameter firstGroup: as `CatalogCommand.createOnce` has it.
+    func create(
+        _ wish: SpaceTable.Wish, firstGroup: UInt32? = nil, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
         guard self.serves(wish.kind) else {
             return answer(.failure(SpaceRefusal(.refused, "this version has no spaces of kind \(wish.kind) yet")))
         }
         // In a cluster's first moments. Made now, the space would be on every node for good, or ignore the zones.
         let isSettled = { !self.core.table.isVersionAboutToRise && !self.core.control.balancer.awaitsZones }
-        self.when(isSettled, atMost: .seconds(2)) { _ in self.createNow(wish, answer) }
+        self.when(isSettled, atMost: .seconds(2)) { _ in self.createNow(wish, firstGroup: firstGroup, answer) }
     }
 
-    private func createNow(_ wish: SpaceTable.Wish, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void) {
+    private func createNow(
+        _ wish: SpaceTable.Wish, firstGroup: UInt32?, _ answer: @escaping (Result<Space, SpaceRefusal>) -> Void
+    ) {
         var wish = wish
         do { try self.core.control.planner.place(&wish) } catch { return answer(.failure(error)) }
-        self.change(.create(wish)) { outcome in
+        self.change(firstGroup.map { .createOnce(wish, firstGroup: $0) } ?? .create(wish)) { outcome in
             guard case .success(let space) = outcome else { return answer(outcome) }
             self.awaitLeaders(of: self.core.table.parts(of: space)[...], until: Clock.now + .seconds(5)) { areLed in
                 let late = SpaceRefusal(.notInTime, "the space '\(space.name)' was created, but has no leader yet")

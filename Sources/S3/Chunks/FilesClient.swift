@@ -40,7 +40,7 @@ package struct FilesClient: Sendable {
         self.node = NIOLoopBound((gateway, spaces), eventLoop: loop)
     }
 
-    func onCore<Answer: Sendable>(
+    package func onCore<Answer: Sendable>(
         _ body:
             @escaping @Sendable (
                 (gateway: any SpaceGateway, spaces: any SpaceDirectory), @escaping (Answer) -> Void

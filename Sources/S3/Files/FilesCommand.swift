@@ -199,10 +199,12 @@ package enum FilesCommand: Hashable, Sendable {
     case leased(UInt64, InodeCommand)
     /// A mount's change, which takes effect at most once. These are not nested.
     indirect case numbered(MountTicket, FilesCommand)
+    indirect case proxied(LaneCommand)
 
     /// The entry version from which all nodes know the command.
     var version: UInt16 {
         switch self {
+        case .proxied: Feature.proxyTickets.version
         case .pack: Feature.packs.version
         case .relocate: Feature.relocations.version
         case .spread, .locate: Feature.spreadChunks.version
@@ -388,8 +390,10 @@ package enum FilesReply: Hashable, Sendable {
     case session(MountSessionID)
     /// The ticket's session is closed. This attempt had no effect.
     case noSession
-    /// The mount no longer waits for this request. This attempt had no effect.
+    /// The mount or proxy no longer waits for this attempt, which had no effect.
     case outdated
+    /// What the earlier attempts at a proxy's request have done.
+    case recalled([KeptStep])
     case refused(Refusal)
     case deleted([DeletionOutcome])
     case versions(VersionPage)

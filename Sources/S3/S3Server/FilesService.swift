@@ -45,11 +45,12 @@ package struct FilesService: Service {
         return OpenService(
             makeMachine: { _ in FilesMachine(hashKey: hashKey, feedOrigin: .random(in: 1 ... .max)) },
             contents: chunks,
-            attach: { [options] _ in
-                RunningFiles(
-                    S3Server(
-                        loop: context.loop, serverLoop: context.serverLoop, chunks: chunks, options: options,
-                        logger: context.logger))
+            attach: { [options] host in
+                let server = S3Server(
+                    loop: context.loop, serverLoop: context.serverLoop, chunks: chunks, options: options,
+                    logger: context.logger)
+                server.host = host
+                return RunningFiles(server)
             })
     }
 

@@ -3,13 +3,23 @@ import Files
 import NIOHTTP1
 import Platform
 import Replication
+import S3Proxy
 
 /// A refusal as S3 words it: clients act on `code` and `status`.
 struct S3Error: Error {
+    /// What a proxy can do about it.
+    enum Remedy {
+        /// Or this one, a moment later.
+        case anotherNode
+        case anotherLane
+        case laneInNewBucket
+    }
+
     var status: HTTPResponseStatus
     var code: String
     var message: String
     var headers: [(String, String)] = []
+    private(set) var remedy: Remedy?
 
     init(_ status: HTTPResponseStatus, _ code: String, _ message: String) {
         self.status = status
@@ -42,6 +52,15 @@ struct S3Error: Error {
     )
     static let notUpgraded = S3Error.notImplemented("such call until all nodes are upgraded")
 
+    static let behind = S3Error.unavailable("This node has only just learned of the bucket.")
+    static let needsLaneInNewBucket = S3Error.slowDown("The bucket lacks its ACL.").remedied(by: .laneInNewBucket)
+
+    func remedied(by remedy: Remedy) -> S3Error {
+        var error = self
+        error.remedy = remedy
+        return error
+    }
+
     static func accessDenied(_ message: String) -> S3Error { S3Error(.forbidden, "AccessDenied", message) }
 
     static func notImplemented(_ what: String) -> S3Error {
@@ -51,6 +70,18 @@ struct S3Error: Error {
     static func invalidArgument(_ message: String) -> S3Error { S3Error(.badRequest, "InvalidArgument", message) }
     static func invalidRequest(_ message: String) -> S3Error { S3Error(.badRequest, "InvalidRequest", message) }
     static func slowDown(_ message: String) -> S3Error { S3Error(.serviceUnavailable, "SlowDown", message) }
+
+    static func unavailable(_ message: String) -> S3Error { Self.slowDown(message).remedied(by: .anotherNode) }
+
+    init(_ failure: TicketedChange.Failure) {
+        switch failure {
+        case .stale: self = .slowDown("The proxy's ticket is no longer valid.").remedied(by: .anotherLane)
+        case .unjudged:
+            self.init(
+                .internalServerError, "InternalError",
+                "The request may or may not have taken effect: a node failed, and its outcome is no longer known.")
+        }
+    }
 
     init(_ refusal: FilesReply.Refusal) {
         switch refusal {
@@ -64,9 +95,9 @@ struct S3Error: Error {
         case .conditionFailed: self = .preconditionFailed
         case .changed:
             self = .slowDown("The object changed too often while the request was carried out. Please try again.")
-        case .moved: self = .slowDown("The cluster's nodes have just changed. Please try again.")
+        case .moved: self = .unavailable("The cluster's nodes have just changed. Please try again.")
         case .notHeld:
-            self = .slowDown("The node was restarted meanwhile, or has only just joined. Please try again.")
+            self = .unavailable("The node was restarted meanwhile, or has only just joined. Please try again.")
         case .invalidPart:
             self.init(
                 .badRequest, "InvalidPart",
@@ -97,9 +128,10 @@ struct S3Error: Error {
     init?(answering error: any Error) {
         switch error {
         case let error as S3Error: self = error
-        case let failure as ChunkFailure: self = .slowDown(failure.description)
+        case let failure as ChunkFailure: self = .unavailable(failure.description)
         case let ban as BannedRequest: self.init(.badRequest, "InvalidRequest", ban.reason)
         case let failure as FilesFailure: self.init(failure)
+        case let failure as TicketedChange.Failure: self.init(failure)
         default: return nil
         }
     }
@@ -109,11 +141,12 @@ struct S3Error: Error {
         case .refused(let refusal): self.init(refusal)
         case .declined(let refusal): self.init(refusal)
         case .notDone:
-            self = .slowDown("Nothing was written: no majority of the nodes could be reached in time.")
+            self = .unavailable("Nothing was written: no majority of the nodes could be reached in time.")
         case .unknown:
             self.init(
                 .internalServerError, "InternalError",
                 "The request may or may not take effect: its outcome did not arrive in time. Please try again.")
+            self.remedy = .anotherNode
         case .unreadable: self = .internalError
         }
     }
@@ -131,12 +164,13 @@ struct S3Error: Error {
             self.init(
                 .insufficientStorage, "InsufficientStorage",
                 "Nothing was written: too many of the space's disks are full or failing. Reads still work.")
-        case .unknownGroup: self = .noSuchBucket
+        // The bucket has just been created or dropped.
+        case .unknownGroup: self = .noSuchBucket.remedied(by: .anotherNode)
         case .diverged:
             self = .slowDown(
                 "The replicas of this space have diverged, or have halted before a command that crashes them.")
-        case .tooFewCopies: self = .slowDown("Fewer copies are available than the space's min-copies.")
-        case .busy, .logFull: self = .slowDown("Too much is under way. Please reduce your request rate.")
+        case .tooFewCopies: self = .unavailable("Fewer copies are available than the space's min-copies.")
+        case .busy, .logFull: self = .unavailable("Too much is under way. Please reduce your request rate.")
         }
     }
 

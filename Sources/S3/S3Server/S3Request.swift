@@ -21,6 +21,7 @@ struct S3Request {
     var bucket = ""
     /// Empty for the bucket itself.
     var key: [UInt8] = []
+    private(set) var isBucketInHost = false
 
     init(_ head: HTTPRequestHead, id: String) {
         self.id = id
@@ -47,7 +48,9 @@ struct S3Request {
     /// - Parameter domain: under which hosts name buckets. Without one, the first label of any name does if there is such a bucket.
     mutating func locate(under domain: String?, isBucket: (String) -> Bool) {
         var path = self.path.first == UInt8(ascii: "/") ? self.path.dropFirst() : self.path[...]
-        if let bucket = self.bucketInHost(under: domain, isBucket) {
+        let inHost = self.bucketInHost(under: domain, isBucket)
+        self.isBucketInHost = inHost != nil
+        if let bucket = inHost {
             self.bucket = bucket
         } else {
             let end = path.firstIndex(of: UInt8(ascii: "/")) ?? path.endIndex

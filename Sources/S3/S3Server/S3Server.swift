@@ -55,6 +55,8 @@ package final class S3Server: SpaceServer {
     let chunks: ChunkStore
     private let options: S3ServerOptions
     private let logger: Logger
+    /// Set before the start.
+    var host: ServiceHost?
     private(set) var node: FilesClient?
     private var listener: S3Listener?
     private(set) var address = (host: "", port: 0)
@@ -84,8 +86,10 @@ package final class S3Server: SpaceServer {
         _ done: @escaping (Result<Int, any Error>) -> Void
     ) {
         let node = FilesClient(gateway, spaces, loop: self.loop, serverLoop: self.serverLoop)
+        let catalog = self.host.map { BucketCatalog(NIOLoopBound($0, eventLoop: self.loop), node) }
         let listener = S3Listener(
-            S3Service(self.options, node: node, chunks: self.chunks, logger: self.logger), self.options)
+            S3Service(self.options, node: node, chunks: self.chunks, catalog: catalog, logger: self.logger),
+            self.options)
         self.node = node
         self.listener = listener
         let bound = NIOLoopBound((server: self, done: done), eventLoop: self.loop)

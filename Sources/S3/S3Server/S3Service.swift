@@ -30,6 +30,8 @@ final class S3Service: Sendable {
     let chunks: ChunkStore
     let buckets: BucketList
     let keys: AccessKeys
+    /// Without it, the server gives proxies no lanes.
+    let catalog: BucketCatalog?
     let logger: Logger
     let domain: String?
     let scheme: String
@@ -41,7 +43,8 @@ final class S3Service: Sendable {
     static let smallBytes = 64 << 10
     static let pieceBytes = ChunkStore.pieceBytes
 
-    init(_ options: S3ServerOptions, node: FilesClient, chunks: ChunkStore, logger: Logger) {
+    init(_ options: S3ServerOptions, node: FilesClient, chunks: ChunkStore, catalog: BucketCatalog?, logger: Logger) {
+        self.catalog = catalog
         self.node = node
         self.chunks = chunks
         self.buckets = BucketList(node)

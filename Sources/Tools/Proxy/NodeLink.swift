@@ -40,6 +40,7 @@ final class NodeLink: ChannelInboundHandler {
     private weak var delegate: (any NodeLinkDelegate)?
     private var channel: (any Channel)?
     private var output = ByteBuffer()
+    private var whenFlushed: (() -> Void)?
 
     init(
         to destination: Destination, of nodes: NodeWatch, encrypting encryption: Encryption = .atOnce,
@@ -79,7 +80,17 @@ final class NodeLink: ChannelInboundHandler {
 
     func flush() {
         guard let channel, self.output.readableBytes > 0 else { return }
-        channel.writeAndFlush(exchange(&self.output, with: ByteBuffer()), promise: nil)
+        let bytes = exchange(&self.output, with: ByteBuffer())
+        guard let done = self.whenFlushed.take() else { return channel.writeAndFlush(bytes, promise: nil) }
+        let loop = channel.eventLoop
+        channel.writeAndFlush(bytes).assumeIsolated().whenSuccess { loop.assumeIsolated().execute(done) }
+    }
+
+    /// Calls `done` in a later pass of the loop, once the socket has taken the bytes. `hasRoom` does not count those that wait for
+    /// the connection or for TLS.
+    func flush(then done: @escaping () -> Void) {
+        self.whenFlushed = done
+        self.flush()
     }
 
     /// Behind all that was sent.

@@ -44,6 +44,7 @@ final class ProxyServer {
 
     let nodes: NodeWatch
     let sql = SQLClients()
+    let s3 = S3Commons()
     private let loop: any EventLoop
     var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
     private var listeners: [any Channel] = []
@@ -61,6 +62,7 @@ final class ProxyServer {
         self.loop.assumeIsolated().scheduleTask(in: Self.tickInterval) { self.tick() }
         let now = Instant.current
         self.nodes.tick(now: now)
+        self.s3.links.tick(now: now, isWell: self.nodes.choice.isWell)
         for client in self.clients.values { client.tick(now: now) }
         self.sql.tick(now: now)
     }
@@ -135,7 +137,7 @@ final class ProxyServer {
             return try SQLClientConnection.serve(channel, for: self)
 
         case .s3:
-            return nil
+            return try S3ClientConnection.serve(channel, for: self)
         }
     }
 

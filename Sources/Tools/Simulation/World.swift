@@ -178,7 +178,7 @@ package final class World {
         if workload == .filling { self.ballast = Ballast(self) }
         if workload.hasFiles { self.files = add(FilesLoad(self)) }
         if workload == .scaled { self.loads.append(ScaledLoad(self)) }
-        if workload.hasProxy { self.loads.append(ProxyLoad(self)) }
+        if workload.hasProxy { self.loads.append(workload.hasFiles ? S3ProxyLoad(self) : ProxyLoad(self)) }
         if workload == .access { self.access = add(AccessLoad(self)) }
         if self.schedule.model[.nodeChange] + self.schedule.model[.drain] > 0 { self.changes = add(NodeChanges(self)) }
     }

@@ -167,6 +167,7 @@ package final class GroupTable {
 
     /// All spaces, as far as this node's copy of the catalog has them.
     package var spaces: [Space] { self.catalog.spaces.spaces }
+    package var spaceTable: SpaceTable { self.catalog.spaces }
 
     package func space(of group: GroupID) -> Space? { self.catalog.spaces[group] }
 

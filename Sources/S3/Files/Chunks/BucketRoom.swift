@@ -29,6 +29,7 @@ extension FilesCommand {
     package var demand: ContentsDemand? {
         switch self {
         case .numbered(_, let command): command.demand
+        case .proxied(let command): command.change?.demand
         case .write(_, .handle, _, _): nil
         case .write(let source, _, _, _): ContentsDemand([source])
         case .restore(let entries, _, _): ContentsDemand(entries.map(\.contents))

@@ -8,6 +8,7 @@ extension FilesCommand {
         case .restore(let entries, _, _): entries.flatMap { $0.contents.newChunks }
         case .leased(_, .patch(let patch)): ([patch.data] + patch.sources).flatMap(\.newChunks)
         case .numbered(_, let command): command.newChunks
+        case .proxied(let command): command.change?.newChunks ?? []
         case .claim, .settle, .spread, .locate, .place, .whole, .discard, .describe, .remove, .unlink, .rename,
             .beginUpload, .completeUpload, .abortUpload, .setting, .snapshot, .dropSnapshot, .release, .dismiss,
             .openSession, .closeSession, .amend, .configure, .removeVersions, .close, .leased, .pin:

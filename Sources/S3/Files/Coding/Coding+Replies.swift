@@ -122,6 +122,9 @@ extension FilesReply {
             out.append(session)
         case .noSession: out.append(21)
         case .outdated: out.append(22)
+        case .recalled(let steps):
+            out.append(KeptStep.listKind)
+            out.append(all: steps) { $0.append(string: $1.encoded) }
         case .inode(let reply):
             out.append(27)
             reply.encode(into: &out)
@@ -301,6 +304,8 @@ extension FilesReply {
         case 20: self = .session(try reader.mountSession())
         case 21: self = .noSession
         case 22: self = .outdated
+        case KeptStep.listKind:
+            self = .recalled(try reader.all { reader throws(MalformedBytes) in try reader.keptStep() })
         case 23: self = .deleted(try reader.all { reader throws(MalformedBytes) in try reader.deletionOutcome() })
         case 24: self = .versions(try reader.versionPage())
         case 25: self = .noted(try reader.notes(), try FilesReply(try reader.message(inside: 25)))

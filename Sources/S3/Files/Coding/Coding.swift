@@ -196,19 +196,22 @@ extension FilesCommand {
     private static let pinKind: UInt8 = 27
     private static let relocateKind: UInt8 = 103
 
-    /// The first byte of the command, or of the one inside it if it is numbered.
+    /// The first byte of the command, or of the one inside it if it is numbered or a step.
     private static func kind(of command: UnsafeRawBufferPointer) -> UInt8? {
         var reader = ByteReader(command)
-        guard let kind = try? reader.read(UInt8.self), kind == Self.numberedKind else { return command.first }
+        guard let kind = try? reader.read(UInt8.self), kind == Self.numberedKind else {
+            return LaneCommand.unwrapping(command).first
+        }
         guard (try? reader.mountTicket()) != nil else { return nil }
         return try? reader.read(UInt8.self)
     }
 
-    /// A mount needs a session before it can delete anything, so sessions count as freeing, here and in `removes`. So do the bucket's
-    /// settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
+    /// A mount needs a session before it can delete anything, and a proxy a lane. So those count as freeing, here and in `removes`. So do
+    /// the bucket's settings, which are bounded: a full bucket can be made private, or given lifecycle rules.
     static func onlyFrees(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
         case 1, 2, 3, 6, 9, 11, 12, 14, 15, 16, 18, 19, 20, 23, 24, 25, 100, 101, 102, Self.relocateKind: true
+        case LaneCommand.openKind, LaneCommand.recallKind: true
         case let kind: kind.flatMap(InodeCommand.Kind.init(rawValue:))?.isTakenWhenFull ?? false
         }
     }
@@ -217,6 +220,7 @@ extension FilesCommand {
     static func removes(_ command: UnsafeRawBufferPointer) -> Bool {
         switch Self.kind(of: command) {
         case 6, 9, 14, 15, 16, 19, 20, 23, 24, 25, InodeCommand.Kind.unlink.rawValue: true
+        case LaneCommand.openKind, LaneCommand.recallKind: true
         default: false
         }
     }
@@ -359,6 +363,7 @@ extension FilesCommand {
             out.append(Self.numberedKind)
             out.append(ticket)
             out += command.encoded
+        case .proxied(let command): out = command.encoded
         }
         return out
     }
@@ -519,6 +524,8 @@ extension FilesCommand {
             let (node, site) = try reader.site()
             self = .locate(node, site)
         case Self.relocateKind: self = .relocate(try reader.relocation(), placement: try reader.read(UInt64.self))
+        case let kind where (LaneCommand.openKind...LaneCommand.stepKind).contains(kind):
+            self = .proxied(try LaneCommand(kind: kind, &reader))
         case let other:
             guard let kind = InodeCommand.Kind(rawValue: other) else { throw MalformedBytes("an unknown command") }
             self = .leased(try reader.read(UInt64.self), try InodeCommand(kind, &reader))

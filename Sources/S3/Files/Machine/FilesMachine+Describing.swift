@@ -25,7 +25,7 @@ extension FilesCommand {
             .completeUpload(_, let key, _, _, _, _):
             return words("PUT", [key])
         case .remove(let keys, _): return words("DELETE", keys)
-        case .numbered(_, let command): return command.words
+        case .numbered(_, let command), .proxied(.step(_, _, _, let command)): return command.words
         default: return [Mirror(reflecting: self).children.first?.label ?? "\(self)"]
         }
     }

@@ -69,7 +69,7 @@ package final class FilesMachine: StateMachine {
     /// What only takes away is taken also where memory is short.
     package func growth(by command: UnsafeRawBufferPointer) throws(Refusal) -> Int {
         if self.addsDeleteMarkers(command) { return command.count }
-        return FilesCommand.onlyFrees(command) || self.shortens(command) ? 0 : command.count
+        return FilesCommand.onlyFrees(command) || self.shortens(LaneCommand.unwrapping(command)) ? 0 : command.count
     }
 
     private func addsDeleteMarkers(_ command: UnsafeRawBufferPointer) -> Bool {
@@ -128,19 +128,24 @@ package final class FilesMachine: StateMachine {
             self.sharesFiles = call.version >= Feature.agreeingFiles.version
             if call.version >= Feature.boundMounts.version { self.beginNumbers(at: call.time) }
             self.noteVersionForLists(call.version)
-            guard self.joinParts(for: command, &call) else { return .paused }
-            reply = self.outcome(of: command, at: call.time, version: call.version)
+            let change = if case .proxied(let command) = command { self.dueChange(of: command) } else { command }
+            if let change, !self.joinParts(for: change, &call) { return .paused }
+            reply = self.notedOutcome(of: command, at: call.time, version: call.version)
             self.noteVersionForSweeps()
-            switch (command, reply) {
-            case (.write(_, .object(let key, _), _, _), .written(let file)),
-                (.write(_, .copy(let key, _), _, _), .written(let file)),
-                (.completeUpload(_, let key, _, _, _, _), .written(let file)):
-                reply = self.noting(reply, of: file.number, at: key)
-            default: break
-            }
         }
         reply.encode(into: &call.reply)
         return .done
+    }
+
+    private func notedOutcome(of command: FilesCommand, at time: WallTime, version: UInt16) -> FilesReply {
+        let reply = self.outcome(of: command, at: time, version: version)
+        switch (command, reply) {
+        case (.write(_, .object(let key, _), _, _), .written(let file)),
+            (.write(_, .copy(let key, _), _, _), .written(let file)),
+            (.completeUpload(_, let key, _, _, _, _), .written(let file)):
+            return self.noting(reply, of: file.number, at: key)
+        default: return reply
+        }
     }
 
     /// A bucket counts from the microsecond of its first command. So it gives out no number that a mount still has from
@@ -195,6 +200,8 @@ package final class FilesMachine: StateMachine {
             return self.once(ticket, at: time) {
                 self.outcome(of: change, at: time, version: version, isFromMount: true)
             }
+        case .proxied(let command):
+            return self.carryOut(command) { self.notedOutcome(of: $0, at: time, version: version) }
         case .leased(let lease, .patch(var patch)) where patch.tag != nil && version >= Feature.boundMounts.version:
             patch.lines += MetadataLine.withoutClientChecksums
             return try self.carryOut(.patch(patch), lease: lease, at: time)

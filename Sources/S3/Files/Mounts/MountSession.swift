@@ -1,11 +1,16 @@
 import Formats
 
-/// Identifies the session of one mount in one space.
+/// Identifies the session of one mount in one space, or a proxy's lane there.
 package struct MountSessionID: Hashable, Sendable {
     /// Assigned by the state.
     package var number: UInt64
     /// Chosen at random by the mount: a cluster that is restored from older disks assigns the same `number` again.
     package var nonce: UInt64
+
+    package init(number: UInt64, nonce: UInt64) {
+        self.number = number
+        self.nonce = nonce
+    }
 }
 
 /// Accompanies each change that a mount requests, and is the same in every retry.

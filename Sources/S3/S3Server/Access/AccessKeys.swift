@@ -53,7 +53,8 @@ final class AccessKeys: Sendable {
 
     static let undecided = S3Error(
         .serviceUnavailable, "ServiceUnavailable",
-        "This node cannot check keys just now: try again, or use another one.")
+        "This node cannot check keys just now: try again, or use another one."
+    ).remedied(by: .anotherNode)
     private static let unknown = S3Error(
         .forbidden, "InvalidAccessKeyId", "The AWS Access Key Id you provided does not exist in our records.")
 

@@ -70,13 +70,15 @@ extension Exchange {
             throw S3Error(.conflict, "BucketNotEmpty", "The bucket you tried to delete has snapshots.")
         }
         do {
-            _ = try await Self.ifUnderstood { try await self.node.send(.close, to: bucket.group) }
+            _ = try await Self.ifUnderstood { try await self.commit(.close, to: bucket.group) }
         } catch FilesFailure.refused(.notEmpty) {
             throw S3Error(
                 .conflict, "BucketNotEmpty",
                 "The bucket you tried to delete is not empty. You must delete all versions in the bucket.")
         }
-        try await self.change { $0.drop(bucket.name, .files, $1) }
+        try await self.changeCatalog {
+            if try await !self.dropOnce(bucket) { try await self.node.change { $0.drop(bucket.name, .files, $1) } }
+        }
         self.audit("DeleteBucket \(bucket.name)")
         try await self.answer(.noContent)
     }
@@ -110,7 +112,10 @@ extension Exchange {
         }
         try await self.checkBucketConfiguration()
         // As S3 has it in us-east-1: some clients make sure of a bucket before each upload, also with a key for it alone.
-        if let bucket, self.mayRead(bucket) { return try await self.answer(.ok, [("location", "/\(bucket.name)")]) }
+        if let bucket, self.mayRead(bucket) {
+            if self.mayHaveCreatedBucket { try await self.finishCreation() }
+            return try await self.answer(.ok, [("location", "/\(bucket.name)")])
+        }
         guard self.mayManageBuckets else { throw S3Error.accessDenied }
         let name = self.request.bucket
         guard Self.isBucketName(name) else {
@@ -118,36 +123,34 @@ extension Exchange {
                 .badRequest, "InvalidBucketName",
                 "The specified bucket is not valid: its name has 3 to 63 of a-z 0-9 . -, as a host's name has them.")
         }
-        try await self.change { spaces, answer in
+        try await self.changeCatalog { if try await !self.createOnce(name) { try await self.create(name) } }
+        self.audit("CreateBucket \(name)")
+        try await self.finishCreation()
+        try await self.answer(.ok, [("location", "/\(name)")])
+    }
+
+    private func create(_ name: String) async throws {
+        try await self.node.change { spaces, answer in
             spaces.create(name, .files) { outcome in
                 if case .failure(let refusal) = outcome { answer(refusal) } else { answer(nil) }
             }
         }
-        self.audit("CreateBucket \(name)")
-        if let acl = try await self.initialACL().setting {
-            guard let made = try await self.bucket(name, of: try await self.node.currentSpaces()) else {
-                throw S3Error.noSuchBucket
-            }
-            try await self.configure(.acl, acl, of: made)
-        }
-        try await self.answer(.ok, [("location", "/\(name)")])
     }
 
-    private func change(
-        _ change: @escaping @Sendable (any SpaceDirectory, @escaping (SpaceRefusal?) -> Void) -> Void
-    ) async throws {
+    private func changeCatalog(_ change: () async throws -> Void) async throws {
         defer { self.server.buckets.forget() }
-        do { try await self.node.change(change) } catch let refusal as SpaceRefusal {
+        self.mayHaveChanged = true
+        do { try await change() } catch let refusal as SpaceRefusal {
             switch refusal.kind {
             case .refused: throw S3Error(.conflict, "BucketAlreadyExists", "The space is not changed: \(refusal).")
-            case .notInTime: throw S3Error.slowDown("\(refusal).")
+            case .notInTime: throw S3Error.unavailable("\(refusal).")
             }
         }
     }
 
     /// - Parameter value: nil deletes it.
     func change(setting name: [UInt8], to value: [UInt8]?, of bucket: Bucket) async throws {
-        _ = try await self.node.send(.setting(name: name, value: value), to: bucket.group)
+        _ = try await self.commit(.setting(name: name, value: value), to: bucket.group)
         try await self.answer(value == nil ? .noContent : .ok)
     }
 

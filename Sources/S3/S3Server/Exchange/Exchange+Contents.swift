@@ -12,6 +12,11 @@ extension Exchange {
     ) async throws -> FileDescription {
         let payload = self.payload!
         var piece: [UInt8] = []
+        if let step = self.recalledStep {
+            // The answer has the contents' checksum.
+            while try await payload.fill(&piece, to: S3Service.smallBytes) { piece = [] }
+            return try self.written(step.reply)
+        }
         if try await !payload.fill(&piece, to: S3Service.smallBytes) {
             return try await self.store(.bytes(piece), to: destination, tag?() ?? payload.tag, metadata(), in: group)
         }
@@ -29,11 +34,11 @@ extension Exchange {
 
     func store(
         _ source: ContentSource, to destination: ContentDestination, _ tag: EntityTag, _ metadata: [UInt8],
-        in group: GroupID
+        in group: GroupID, copying version: VersionID? = nil
     ) async throws -> FileDescription {
         let command = FilesCommand.write(source, to: destination, tag, metadata: metadata)
-        let reply = try await self.server.chunks.send(command, to: group)
-        return try self.written(reply)
+        if case .handle = destination { return try self.written(try await self.server.chunks.send(command, to: group)) }
+        return try self.written(try await self.commit(command, to: group, source: version))
     }
 
     func written(_ reply: FilesReply) throws -> FileDescription {
@@ -141,11 +146,15 @@ extension Exchange {
         in group: GroupID
     ) async throws -> FileDescription {
         let chunks = self.server.chunks
+        func store(_ contents: ContentSource) async throws -> FileDescription {
+            try await self.store(
+                contents, to: destination, found.tag, metadata, in: group, copying: found.notes.version)
+        }
         // A small file that a mount has patched can have more pieces than one reply lists.
         if found.length <= S3Service.smallBytes, found.pieces.reduce(0, { $0 + UInt64($1.length) }) == found.length {
             var bytes: [UInt8] = []
             for piece in found.pieces { bytes += try await chunks.read(piece, in: source.group) }
-            return try await self.store(.bytes(bytes), to: destination, found.tag, metadata, in: group)
+            return try await store(.bytes(bytes))
         }
         return try await self.hold(found, in: source) { next in
             var pieces: [ContentPiece] = []
@@ -158,7 +167,7 @@ extension Exchange {
                 if let rest { pieces.append(rest) }
                 return try await chunks.read(first, in: source.group)
             } name: { source in
-                try await self.store(source, to: destination, found.tag, metadata, in: group)
+                try await store(source)
             }
         }
     }

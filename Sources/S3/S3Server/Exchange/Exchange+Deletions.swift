@@ -17,11 +17,11 @@ extension Exchange {
         var reply: FilesReply?
         if names.contains(where: { $0.version != nil }) {
             reply = try await Self.ifUnderstood {
-                try await self.node.send(.removeVersions(names, condition), to: bucket.group)
+                try await self.commit(.removeVersions(names, condition), to: bucket.group)
             }
             guard reply != nil || names.allSatisfy({ $0.version == .null }) else { throw S3Error.notUpgraded }
         }
-        if reply == nil { reply = try await self.node.send(.remove(names.map(\.key), condition), to: bucket.group) }
+        if reply == nil { reply = try await self.commit(.remove(names.map(\.key), condition), to: bucket.group) }
         switch reply {
         case .deleted(let outcomes): return outcomes.map { $0.mapError { S3Error($0) } }
         case .removed(let refusals): return refusals.map { $0.map { .failure(S3Error($0)) } ?? .success(ObjectNotes()) }
@@ -38,6 +38,8 @@ extension Exchange {
             } catch {
                 // Earlier batches have taken effect, so the answer has to tell the objects apart.
                 guard !outcomes.isEmpty, let refusal = S3Error(answering: error) else { throw error }
+                // A proxy has another node take the remaining steps.
+                if refusal.remedy == .anotherNode, self.proxy?.change != nil { throw error }
                 outcomes += repeatElement(Outcome.failure(refusal), count: names.count)
                 let rest = deletions.names.count - outcomes.count
                 outcomes += repeatElement(

@@ -24,6 +24,7 @@ extension Exchange {
         let policy = try FormPolicy(base64: form.policy)
         try policy.check(form.fields, now: .now)
         decoder.sizes = policy.sizes
+        guard try await self.beginChange(.putObject, in: bucket) else { return }
         guard let bucket else { throw S3Error.noSuchBucket }
 
         // The request's own headers are not signed, and count for nothing.

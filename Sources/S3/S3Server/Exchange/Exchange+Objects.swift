@@ -26,6 +26,7 @@ extension Exchange {
     }
 
     func getObject(in bucket: Bucket) async throws {
+        self.keepVersionOfDownload(in: bucket)
         try await self.withStableObject(try self.request.object(), in: bucket) {
             try await self.tryToGetObject(in: bucket)
         }
@@ -78,10 +79,16 @@ extension Exchange {
             let last = found.offset + found.length - 1
             headers.append(("content-range", "bytes \(found.offset)-\(last)/\(found.file.size)"))
         }
-        let status: HTTPResponseStatus = range == .all ? .ok : .partialContent
+        let (rest, note) = try await self.download(of: found, in: bucket)
+        try await self.send(rest, in: bucket, range == .all ? .ok : .partialContent, headers + note)
+    }
+
+    private func send(
+        _ found: FoundObject, in bucket: Bucket, _ status: HTTPResponseStatus, _ headers: [(String, String)]
+    ) async throws {
         let group = bucket.group
         let chunks = self.server.chunks
-        if isHead || found.length == 0 {
+        if self.request.method == .HEAD || found.length == 0 {
             try await self.begin(status, headers, length: found.length)
             return try await self.end()
         }
@@ -166,6 +173,10 @@ extension Exchange {
     private static let maxAmendments = 20
 
     func changeMetadata(_ name: String, to value: String?, in bucket: Bucket) async throws {
+        if let step = self.recalledStep {
+            self.notes = ObjectNotes(version: step.source)
+            return
+        }
         let key = self.request.key
         for _ in 0..<Self.maxAmendments {
             let file = try await self.lookAtTarget(in: bucket).file
@@ -173,10 +184,12 @@ extension Exchange {
             var metadata = ObjectMetadata(file.metadata)
             metadata[name] = value
             let amend = FilesCommand.amend(key: key, number: file.number, from: file.metadata, to: metadata.encoded)
+            func commit(_ command: FilesCommand) async throws -> FilesReply {
+                try await self.commit(command, to: bucket.group, source: self.notes.version)
+            }
             do {
-                if try await Self.ifUnderstood({ try await self.node.send(amend, to: bucket.group) }) == nil {
-                    _ = try await self.node.send(
-                        .describe(key: key, number: file.number, metadata: metadata.encoded), to: bucket.group)
+                if try await Self.ifUnderstood({ try await commit(amend) }) == nil {
+                    _ = try await commit(.describe(key: key, number: file.number, metadata: metadata.encoded))
                 }
                 return
             } catch FilesFailure.refused(.conditionFailed), FilesFailure.refused(.changed) {
@@ -223,10 +236,15 @@ extension Exchange {
         guard source.group == bucket.group else {
             return try await self.copy(found, from: source, to: destination, metadata, in: bucket.group)
         }
-        return try await self.store(found.source(in: source), to: destination, found.tag, metadata, in: bucket.group)
+        return try await self.store(
+            found.source(in: source), to: destination, found.tag, metadata, in: bucket.group,
+            copying: found.notes.version)
     }
 
     func copyObject(in bucket: Bucket) async throws {
+        if let step = self.recalledStep {
+            return try await self.answerCopy("CopyObjectResult", try self.written(step.reply), of: step.source)
+        }
         let condition = try self.request.writeCondition()
         try await self.withCopySource(.all) { source, found in
             try await self.copyObject(found, from: source, if: condition, to: bucket)
@@ -268,7 +286,7 @@ extension Exchange {
             destination = .copy(key: self.request.key, condition)
         }
         let file = try await self.store(found, from: source, to: destination, metadata.encoded, in: bucket)
-        try await self.answerCopy("CopyObjectResult", file, of: found)
+        try await self.answerCopy("CopyObjectResult", file, of: found.notes.version)
     }
 
     private func replaces(_ directive: String) throws(S3Error) -> Bool {
@@ -279,13 +297,13 @@ extension Exchange {
         }
     }
 
-    func answerCopy(_ name: String, _ file: FileDescription, of source: FoundObject) async throws {
+    func answerCopy(_ name: String, _ file: FileDescription, of source: VersionID?) async throws {
         var document = XMLText()
         document.element(name, isRoot: true) {
             $0.element("LastModified", Timestamp(file.modified).iso)
             $0.element("ETag", "\"\(file.tag)\"")
         }
-        let version = source.notes.version.map { [("x-amz-copy-source-version-id", "\($0)")] } ?? []
+        let version = source.map { [("x-amz-copy-source-version-id", "\($0)")] } ?? []
         try await self.answer(.ok, [("content-type", "application/xml")] + version, document.bytes)
     }
 }

@@ -22,7 +22,7 @@ extension Exchange {
             throw S3Error.accessDenied("Changing a bucket's \(setting) needs the root key, or the right admin.")
         }
         let reply = try await Self.ifUnderstood {
-            try await self.node.send(.configure(setting, value), to: bucket.group)
+            try await self.commit(.configure(setting, value), to: bucket.group)
         }
         guard reply != nil else { throw S3Error.notUpgraded }
         self.audit("\(value == nil ? "remove" : "set") \(setting) of bucket \(bucket.name)")

@@ -20,7 +20,7 @@ extension Exchange {
         let type = try UploadCompletion.checksumType(in: self.request, of: algorithm)
         metadata[ObjectMetadata.checksum] = algorithm?.header
         metadata[ObjectMetadata.checksumType] = type
-        let reply = try await self.server.chunks.send(
+        let reply = try await self.commit(
             .beginUpload(key: self.request.key, metadata: metadata.encoded), to: bucket.group)
         guard case .begun(let upload) = reply else { throw S3Error.internalError }
         var document = XMLText()
@@ -47,6 +47,9 @@ extension Exchange {
     }
 
     func copyPart(in bucket: Bucket) async throws {
+        if let step = self.recalledStep {
+            return try await self.answerCopy("CopyPartResult", try self.written(step.reply), of: step.source)
+        }
         let destination = try self.part()
         let text = self.request.header("x-amz-copy-source-range")
         let range = S3Request.range(text)
@@ -56,7 +59,7 @@ extension Exchange {
         try await self.withCopySource(range) { source, found in
             if case .from(_, let last) = range, last >= found.file.size { throw S3Error(.rangeOutside) }
             let file = try await self.store(found, from: source, to: destination, [], in: bucket)
-            try await self.answerCopy("CopyPartResult", file, of: found)
+            try await self.answerCopy("CopyPartResult", file, of: found.notes.version)
         }
     }
 
@@ -104,7 +107,7 @@ extension Exchange {
         } catch FilesFailure.refused(.noSuchUpload) {
             // An upload that is complete already has an answer as well, for a client that missed it.
         }
-        let reply = try await self.node.send(
+        let reply = try await self.commit(
             .completeUpload(
                 upload, key: key, parts: completion.parts, completion.tag, metadata: metadata.encoded, condition),
             to: bucket.group)
@@ -113,7 +116,7 @@ extension Exchange {
     }
 
     func abortUpload(in bucket: Bucket) async throws {
-        _ = try await self.node.send(.abortUpload(try self.upload(), key: self.request.key), to: bucket.group)
+        _ = try await self.commit(.abortUpload(try self.upload(), key: self.request.key), to: bucket.group)
         try await self.answer(.noContent)
     }
 

@@ -8,6 +8,7 @@ import NIOCore
 import NIOHTTP1
 import Platform
 import Replication
+import S3Proxy
 
 /// One request and its answer.
 final class Exchange {
@@ -27,6 +28,10 @@ final class Exchange {
     private var isAwaited: Bool
     var payload: Payload?
     private var key: AccessKey?
+    private(set) var accessKeyID = ""
+    var proxy: ProxyClaim?
+    /// A change has been sent that has not been refused.
+    var mayHaveChanged = false
     /// Of a request without a signature.
     var publicRead: PublicRead?
     /// About the request's object, for the headers of a successful answer.
@@ -45,6 +50,7 @@ final class Exchange {
     init(_ server: S3Service, _ head: HTTPRequestHead, _ parts: RequestParts, _ outbound: AnswerParts) {
         self.server = server
         self.request = S3Request(head, id: server.nextRequestID())
+        self.proxy = ProxyClaim(self.request)
         self.parts = parts
         self.outbound = outbound
         self.version = head.version
@@ -81,6 +87,8 @@ final class Exchange {
         }
         let bucket = found
         self.space = bucket?.name ?? ""
+        try await self.admitProxy()
+        if self.proxy?.signed.note == .open { return try await self.openLane(in: bucket) }
         if self.request.method == .OPTIONS { return try await self.answerPreflight(of: bucket) }
         if let bucket, let origin = self.request.header("origin") {
             self.commonHeaders =
@@ -88,9 +96,10 @@ final class Exchange {
         }
         if self.isForm { return try await self.serveForm(in: bucket, of: buckets) }
         try self.request.adoptQueryHeaders()
+        let now = self.timeOfArrival(in: bucket)
         let signature: (any RequestSignature)? =
-            if self.request.isLegacyLink { try LegacySignature(self.request, now: .now) } else {
-                try Signature(self.request, now: .now)
+            if self.request.isLegacyLink { try LegacySignature(self.request, now: now) } else {
+                try Signature(self.request, now: now)
             }
         let operation: Operation
         if let signature {
@@ -104,8 +113,12 @@ final class Exchange {
             operation = try await self.admitPublic(to: bucket)
         }
         try self.request.checkTarget()
-        if self.isMount { return try await self.serve(operation, in: bucket, of: buckets) }
+        if self.isMount {
+            try self.beginMountRequest()
+            return try await self.serve(operation, in: bucket, of: buckets)
+        }
         try await self.watch(self.request.method.rawValue, self.request.identity) {
+            guard try await self.beginChange(operation, in: bucket) else { return }
             try await self.serve(operation, in: bucket, of: buckets)
         }
     }
@@ -119,21 +132,12 @@ final class Exchange {
     func admit(_ signature: any RequestSignature, to bucket: Bucket?, of buckets: [Bucket]) async throws
         -> ChunkSignatures?
     {
-        let key: AccessKey
-        let signatures: ChunkSignatures?
-        do {
-            key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
-            signatures = try signature.verify(self.request, secret: key.secret)
-        } catch let error as S3Error where error.status == .forbidden {
-            let authenticator = self.server.keys.authenticator
-            let user = authenticator.table.login(accessKey: signature.accessKey)?.account.name ?? ""
-            authenticator.noteDenial(of: "s3 login", user: user, from: self.client?.ipAddress ?? "")
-            throw error
-        } catch let error as S3Error where error.status == .serviceUnavailable {
-            self.lackedService = true
-            throw error
+        let (key, signatures) = try await self.noteDenial(of: signature.accessKey) {
+            let key = try await self.server.keys.key(signature.accessKey, for: bucket, of: buckets, self.node)
+            return (key, try signature.verify(self.request, secret: key.secret))
         }
         self.key = key
+        self.accessKeyID = signature.accessKey
         self.parts.logIn()
         // In this order, so that a revocation either finds this request or has come before the check.
         self.onLogin(key.login)
@@ -153,6 +157,21 @@ final class Exchange {
             )
         }
         return signatures
+    }
+
+    /// Runs the check of a key, and records why it has failed.
+    func noteDenial<Outcome>(of accessKey: String, _ check: () async throws -> Outcome) async throws -> Outcome {
+        do {
+            return try await check()
+        } catch let error as S3Error where error.status == .forbidden {
+            let authenticator = self.server.keys.authenticator
+            let user = authenticator.table.login(accessKey: accessKey)?.account.name ?? ""
+            authenticator.noteDenial(of: "s3 login", user: user, from: self.client?.ipAddress ?? "")
+            throw error
+        } catch let error as S3Error where error.status == .serviceUnavailable {
+            self.lackedService = true
+            throw error
+        }
     }
 
     private func serve(_ operation: Operation, in found: Bucket?, of buckets: [Bucket]) async throws {
@@ -265,7 +284,7 @@ final class Exchange {
                 isFenced
                     ? "This node does not serve: \(Outage.fenceReason)."
                     : "This node is cut off from the other nodes: use another one."
-            ))
+            ).remedied(by: .anotherNode))
     }
 
     /// Without asking which buckets there are.
@@ -276,7 +295,8 @@ final class Exchange {
     }
 
     private func refuse(_ error: S3Error) async throws {
-        if error.status.code >= 500 {
+        let error = self.forProxy(error)
+        if error.status.code >= 500, error.remedy == nil || error.remedy == .anotherNode {
             self.server.logger.warning(
                 "s3 request failed",
                 metadata: [

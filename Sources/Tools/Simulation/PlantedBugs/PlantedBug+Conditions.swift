@@ -75,6 +75,7 @@ extension PlantedBug {
         case .evictsUnwatched: ["workload=evicting", "faults=none", "ticks=300"]
 
         // The proxy.
+        case .changesWithoutTicket, .recallsNothing: ["workload=proxied-files"]
         case .resendsWithoutTicket, .keepsOneReply, .resubscribes: ["workload=proxied"]
 
         // Databases.

@@ -102,6 +102,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case holdsNoWrites = "holds-no-writes"
     case promotesBeforeMarker = "promotes-before-marker"
     case comparesNoHistories = "compares-no-histories"
+    case changesWithoutTicket = "changes-without-ticket"
+    case recallsNothing = "recalls-nothing"
     case resendsWithoutTicket = "resends-without-ticket"
     case keepsOneReply = "keeps-one-reply"
     case resubscribes
@@ -217,6 +219,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .promotesBeforeMarker: "A new site reads the last batches first, and then stores its marker."
         case .comparesNoHistories:
             "Nodes do not hear each other's landmarks, so a snapshot can replace another history."
+        case .changesWithoutTicket: "A proxy's S3 changes enter the log without their tickets."
+        case .recallsNothing: "A node does not learn the answers that a proxy's earlier attempts have got."
         case .resendsWithoutTicket: "A proxy's writes enter the log without their tickets."
         case .keepsOneReply: "A lane keeps only its last reply, although the proxy lacks earlier ones."
         case .resubscribes: "A proxy subscribes again at another node, and does not tell its client."

@@ -142,6 +142,7 @@ final class FilesLoad: WorldPart, SimulatedLoad {
     /// In an eighth of the runs.
     private var hasMixedClient: Bool {
         self.options.variation.hasMixedClient && self.options.bug == nil && self.options.archive == nil
+            && !self.options.workload.hasProxy
     }
 
     private func objectClientActs() {

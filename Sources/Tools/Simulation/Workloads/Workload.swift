@@ -5,6 +5,7 @@ package enum Workload: String, Sendable, CaseIterable {
     case mixed, reads, writes, hot, pipelined, quiet, locks, applications, placed, database, files, evicting, zoned
     case sharded, moving, access, filling, tracking, transactions, scaled, proxied
     case proxiedShards = "proxied-shards"
+    case proxiedFiles = "proxied-files"
     case scaledDatabase = "scaled-database"
     case scaledFiles = "scaled-files"
 
@@ -34,14 +35,15 @@ package enum Workload: String, Sendable, CaseIterable {
         case .scaledFiles: "like `files`, with objects of 1 byte to 1 GiB"
         case .proxied: "beside `quiet`: clients of `kintsugi proxy`, with pipelines, a queue of jobs and a subscriber"
         case .proxiedShards: "beside `sharded`: clients of `kintsugi proxy` use the sharded cache"
+        case .proxiedFiles: "beside `files`: S3 clients of `kintsugi proxy` change, copy and download objects"
         case .quiet: "a tenth of the requests: most of the time nothing is asked"
         }
     }
 
     var placesSpaces: Bool { self.hasShards || [.placed, .zoned, .moving, .tracking].contains(self) }
     var hasShards: Bool { self == .sharded || self == .proxiedShards }
-    var hasProxy: Bool { self == .proxied || self == .proxiedShards }
-    var hasFiles: Bool { self == .files || self == .scaledFiles }
+    var hasProxy: Bool { self == .proxied || self == .proxiedShards || self == .proxiedFiles }
+    var hasFiles: Bool { self == .files || self == .scaledFiles || self == .proxiedFiles }
     package var drawsSizes: Bool { self == .scaled || self == .scaledDatabase || self == .scaledFiles }
 
     /// Writes among a hundred requests.
@@ -51,7 +53,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .writes: 90
         case .mixed, .hot, .pipelined, .quiet, .locks, .applications, .placed, .zoned, .sharded, .moving, .database,
             .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles,
-            .proxied, .proxiedShards:
+            .proxied, .proxiedShards, .proxiedFiles:
             60
         }
     }
@@ -63,7 +65,7 @@ package enum Workload: String, Sendable, CaseIterable {
         case .locks: 5...5
         case .mixed, .reads, .writes, .pipelined, .quiet, .applications, .placed, .zoned, .sharded, .moving, .database,
             .files, .evicting, .access, .filling, .tracking, .transactions, .scaled, .scaledDatabase, .scaledFiles,
-            .proxied, .proxiedShards:
+            .proxied, .proxiedShards, .proxiedFiles:
             0...Clients.keys.count - 1
         }
     }
@@ -80,7 +82,7 @@ package enum Workload: String, Sendable, CaseIterable {
         let pause: Nanoseconds =
             [
                 .quiet, .placed, .zoned, .sharded, .moving, .database, .files, .evicting, .access, .filling, .tracking,
-                .scaled, .scaledDatabase, .scaledFiles, .proxied, .proxiedShards,
+                .scaled, .scaledDatabase, .scaledFiles, .proxied, .proxiedShards, .proxiedFiles,
             ]
             .contains(self)
             ? .milliseconds(600) : .milliseconds(60)
