@@ -1,9 +1,11 @@
 """S3 requests pass through `kintsugi proxy` unchanged, and nodes take its tickets only as far as its user may go."""
 
+import base64
 import hashlib
 import hmac
 import http.client
 import re
+import zlib
 from random import Random
 from urllib.parse import urlsplit
 
@@ -13,9 +15,10 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 
+from harness.local import LocalCluster
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
 from harness.proxy import Proxy
-from harness.testing import BINARY, PROXY_PORT, s3_client, space
+from harness.testing import BINARY, PORT, PROXY_PORT, s3_client, space
 
 MIB = 1 << 20
 NOTE = "kintsugi-proxy"
@@ -95,6 +98,48 @@ def test_requests_of_every_form_pass(proxy, s3):
     kind = {"Content-Type": "multipart/form-data; boundary=x"}
     status, headers, _ = exchange(proxy.s3_port, "POST", "/forms", f"{fields}--x--\r\n", kind)
     assert (status, headers["location"]) == (204, f"http://{HOST}:{proxy.s3_port}/forms/posted")
+
+
+def test_a_signed_stream_passes_with_its_trailer(proxy, s3, master):
+    def sha256(data):
+        return hashlib.sha256(data).hexdigest()
+
+    s3.create_bucket(Bucket="streams")
+    body = Random(4).randbytes(200_000)
+    fields = {"x-amz-decoded-content-length": str(len(body)), "x-amz-trailer": "x-amz-checksum-crc32"}
+    request = AWSRequest("PUT", f"http://{HOST}:{proxy.s3_port}/streams/key", fields)
+    signer = S3SigV4Auth(Credentials(master["access_key"], master["secret_key"]), "s3", "eu-west-1")
+    signer.payload = lambda _: "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
+    signer.add_auth(request)
+    signatures = [request.headers["Authorization"].rsplit("=", 1)[1]]
+
+    def sign(kind, *digests):
+        lines = [f"AWS4-HMAC-SHA256-{kind}", request.context["timestamp"], signer.credential_scope(request)]
+        signatures.append(signer.signature("\n".join([*lines, signatures[-1], *digests]), request))
+        return signatures[-1]
+
+    stream = b""
+    for chunk in (body[:70_000], body[70_000:], b""):
+        stream += f"{len(chunk):x};chunk-signature={sign('PAYLOAD', sha256(b''), sha256(chunk))}\r\n".encode()
+        stream += chunk and chunk + b"\r\n"
+    trailer = b"x-amz-checksum-crc32:" + base64.b64encode(zlib.crc32(body).to_bytes(4))
+    signature = sign("TRAILER", sha256(trailer + b"\n"))
+    stream += trailer + f"\r\nx-amz-trailer-signature:{signature}\r\n\r\n".encode()
+    assert exchange(proxy.s3_port, "PUT", "/streams/key", stream, dict(request.headers))[0] == 200
+    assert s3.get_object(Bucket="streams", Key="key")["Body"].read() == body
+
+
+def test_a_cluster_with_tls_is_served_in_plain_text(tmp_path):
+    with LocalCluster(BINARY, tmp_path / "cluster", PORT + 20) as local:
+        local.start(1, "--tls")
+        local.say("connect", "--proxy", "--output", tmp_path / "local.conf")
+        with Proxy(BINARY, tmp_path / "local.conf", PROXY_PORT) as proxy:
+            key = {"access_key": proxy.settings["access-key"], "secret_key": proxy.settings["secret-key"]}
+            s3 = s3_client(proxy.s3_port, key)
+            body = Random(5).randbytes(MIB)
+            s3.create_bucket(Bucket="sealed")
+            s3.put_object(Bucket="sealed", Key="key", Body=body)
+            assert s3.get_object(Bucket="sealed", Key="key")["Body"].read() == body
 
 
 @pytest.mark.long
