@@ -198,6 +198,19 @@ def test_a_restore_closes_its_sessions(cluster, proxy, database, tmp_path):
         assert value(session, "select count(*) from t") == 0
 
 
+@pytest.mark.long
+def test_a_conversion_closes_its_sessions(cluster, proxy):
+    database = Database(cluster, "growing", "database")
+    with database.connect(proxy) as session:
+        await_states(proxy, 1)
+        cluster.ask("space", "convert", "growing", "--kind", "postgres")
+        await_states(proxy, 0)
+        with pytest.raises(errors.AdminShutdown):
+            session.execute("select * from t")
+    with database.connect(proxy) as session:
+        assert value(session, "select count(*) from t") == 0
+
+
 @pytest.mark.parametrize("flags", [(), ("--tls",)])
 def test_psql_reaches_a_local_cluster_without_users(tmp_path, flags):
     with LocalCluster(BINARY, tmp_path / "cluster", PORT + 20) as local:

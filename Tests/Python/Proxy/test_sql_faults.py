@@ -202,7 +202,7 @@ def test_crashes_lose_and_double_no_acknowledged_write(cluster, proxy, database)
         ("database", ["--strategy", "primary-backup"], None, None),
         ("postgres", ["--strategy", "primary-backup"], None, None),
         ("postgres", ["--set", "kintsugi.move_sessions=off"], None, None),
-        ("postgres", ["--set", "synchronous_commit=off"], None, None),
+        ("postgres", [], None, "alter database other set synchronous_commit = off"),
         ("postgres", [], "begin; set local synchronous_commit = off; insert into t values (1); commit", None),
         ("postgres", [], None, "create unlogged table cached (id int)"),
         ("postgres", [], None, "create function f() returns text return set_config('app.new', 'x', false)"),
