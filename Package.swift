@@ -105,6 +105,8 @@ let sql = folder(
     "SQL",
     [
         layer("PostgresMessages", []),
+        // What `kintsugi proxy` decides for a SQL client.
+        layer("PostgresProxy", ["Digests", "PostgresMessages", "Replication"]),
         layer(
             "PostgresRelay",
             [
@@ -125,7 +127,8 @@ let embedded = folder(
             "PostgresServer",
             [
                 "Accounts", "AdminAPI", "Authentication", "CPCRE", "CUTF8Proc", "Database", "Digests", "Formats",
-                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresRelay", "Replication",
+                "Journal", "Node", "NodeCore", "Pages", "Platform", "PostgresLanguage", "PostgresMessages",
+                "PostgresRelay", "Replication",
                 "SQLText", "TLS", "Telemetry", logging,
             ] + nio),
         .systemLibrary(name: "CSQLite", providers: [.apt(["libsqlite3-dev"])]),
@@ -155,6 +158,8 @@ let s3 = folder(
     "S3",
     [
         layer("Files", ["Formats", "Replication"]),
+        // What `kintsugi proxy` decides for an S3 request, and what a node decides for such a proxy.
+        layer("S3Proxy", ["ByteText", "Digests", "Files", "Replication"]),
         layer(
             "Chunks",
             [
@@ -167,7 +172,7 @@ let s3 = folder(
             [
                 "Accounts", "AdminAPI", "Archiving", "Authentication", "ByteText", "Chunks", "Digests", "Files",
                 "Formats",
-                "Journal", "Listening", "Node", "Platform", "Replication", "TLS", "Telemetry", logging,
+                "Journal", "Listening", "Node", "Platform", "Replication", "S3Proxy", "TLS", "Telemetry", logging,
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio),
     ])
@@ -248,15 +253,16 @@ let tools = folder(
             "Simulation",
             [
                 "Accounts", "Archiving", "Cache", "Catalog", "Database", "Files", "Formats", "Linearizability",
-                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "Sharding",
+                "NodeCore", "PageStore", "Pages", "Platform", "ProxyRouting", "RedisProxy", "Replication", "S3Proxy",
+                "Sharding",
             ] + collections),
         // `kintsugi proxy`, and its choice of nodes, which knows no protocol.
         layer(
             "Proxy",
             [
-                "ByteText", "Client", "Listening", "Platform", "ProxyRouting", "RedisProxy", "RedisServer",
-                "Replication",
-                "TLS", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "AdminAPI", "ByteText", "Client", "Listening", "Platform", "PostgresMessages", "PostgresProxy",
+                "ProxyRouting", "RedisProxy", "RedisServer", "Replication", "S3Proxy", "TLS",
+                .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
         layer("Linearizability", ["Replication"]),
@@ -283,6 +289,7 @@ let testTargets: [Target] = [
     tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
     tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
+    tests(of: "S3Proxy", ["Files", "Replication"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(
         of: "Database",
@@ -295,7 +302,9 @@ let testTargets: [Target] = [
     tests(of: "PostgresLanguage"),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
-    tests(of: "StockPostgres", ["AdminAPI", "Locking", "PostgresFailover", "PostgresRelay", "Replication", logging]),
+    tests(
+        of: "StockPostgres",
+        ["AdminAPI", "Locking", "PostgresFailover", "PostgresMessages", "PostgresRelay", "Replication", logging]),
     tests(of: "Journal", ["Eventually", "Formats", "PageStore", "Platform", "Replication", "CKintsugi"]),
     tests(of: "Node", ["Cache", "Client", "Formats", "PostgresServer", "RedisServer", "Replication", "S3Server"]),
     tests(of: "Platform"),

@@ -24,11 +24,13 @@ import Testing
         "PostgresAccess": [],
         "PostgresFailover": [],
         "PostgresMessages": [],
+        "PostgresProxy": ["Digests", "Synchronization"],
         "PostgresSimulation": [],
         "PostgresLanguage": ["CPgQuery", "Glibc"],
         "ProxyRouting": [],
         "RedisProxy": ["Digests"],
         "Replication": [],
+        "S3Proxy": ["Digests"],
         "SQLText": [],
     ]
 
