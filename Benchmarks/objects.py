@@ -162,7 +162,7 @@ def paths(server, method, keys):
     return signed
 
 
-def requests(server, method, wanted, connections=32, size=4096):
+def requests(server, method, wanted, connections=32, size=4096, seconds=None):
     """One after the other, from the start again where there is time; gives what wrk says."""
     with tempfile.TemporaryDirectory() as directory:
         urls, script = os.path.join(directory, "urls"), os.path.join(directory, "wrk.lua")
@@ -170,7 +170,7 @@ def requests(server, method, wanted, connections=32, size=4096):
             file.writelines(url + "\n" for url in wanted)
         with open(script, "w", encoding="utf-8") as file:
             file.write(WRK.format(urls=urls, size=size, method=method, body="body" if method == "PUT" else "nil"))
-        command = ["wrk", "-t1", f"-c{connections}", f"-d{SECONDS}s", "--latency", "-s", script, server.url]
+        command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds or SECONDS}s", "--latency", "-s", script, server.url]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 

@@ -90,11 +90,15 @@ def fill_tree(tree: Path) -> None:
 
 
 def request_rate(server: objects.Server, method: str, paths: list[str], connections: int) -> float:
-    report = objects.requests(server, method, paths, connections)
-    rate = re.search(r"Requests/sec:\s+(\S+)", report)
-    if rate is None or "Non-2xx" in report:
-        raise Failure(report)
-    return float(rate.group(1))
+    """On a busy machine, the clients can need a whole turn to connect. The turn is then repeated, and is longer."""
+    for factor in (1, 4, 16):
+        report = objects.requests(server, method, paths, connections, seconds=factor * objects.SECONDS)
+        rate = re.search(r"Requests/sec:\s+(\S+)", report)
+        if rate is None or "Non-2xx" in report:
+            break
+        if float(rate.group(1)) > 0:
+            return float(rate.group(1))
+    raise Failure(report)
 
 
 def call_rate(call: Callable[[], None]) -> float:
