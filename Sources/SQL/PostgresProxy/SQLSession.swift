@@ -25,6 +25,15 @@ package struct SQLSession: Sendable {
         case close
     }
 
+    /// What becomes of a cancel request.
+    package enum Cancellation: Equatable, Sendable {
+        /// It goes to the link's node, with this key.
+        case forward(key: [UInt8])
+        /// The request is held for a moment. A server would ignore a cancel that came before it.
+        case askAgain
+        case done
+    }
+
     /// Unpredictable bytes, of which a session takes its key and its nonces.
     package static let secretBytes = 32
     /// For how long a request is held.
@@ -109,12 +118,14 @@ package struct SQLSession: Sendable {
         self.proceed(now: now)
     }
 
-    /// The client asks for its request to be cancelled. Returns the key with which the link's node has to be asked, if any.
-    package mutating func cancel() -> [UInt8]? {
-        if let attachment, !self.conversation.isIdle { return attachment.key }
-        // A server ignores a cancel that comes before it has begun the request, so passing both on would be a race.
-        if !self.held.isEmpty { self.close(because: "its request was cancelled while the proxy held it") }
-        return nil
+    /// The client asks for its request to be cancelled.
+    package mutating func cancel() -> Cancellation {
+        if let attachment, !self.conversation.isIdle { return .forward(key: attachment.key) }
+        guard !self.held.isEmpty else { return .done }
+        guard self.attachment == nil else { return .askAgain }
+        // The next server may be many seconds away, and the request must not run then.
+        self.close(because: "its request was cancelled while it had no server")
+        return .done
     }
 
     // MARK: From the proxy

@@ -23,6 +23,8 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
     private var login: ClientLogin?
     private var session: SQLSession?
     private var cancelRelay: CancelRelay?
+    /// The key of a cancel request that is tried again at the next tick.
+    private var postponedCancel: [UInt8]?
     private var link: SQLLink?
     private var linkedDatabase: String?
     private var last: (node: HostPort, leftAt: Instant)?
@@ -60,6 +62,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
 
     func tick(now: Instant) {
         if self.session == nil, now - self.acceptedAt >= Self.loginTime { return self.close() }
+        if let key = self.postponedCancel.take(), !self.isClosing { self.relayCancel(of: key) }
         let outlook = self.outlook(now: now)
         self.session?.tick(outlook, now: now)
         self.carryOut()
@@ -145,18 +148,19 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
     // MARK: Cancel requests
 
     private func relayCancel(of key: [UInt8]) {
-        guard let (serversKey, destination) = self.proxy.sql.byKey[key]?.cancelRequest() else { return self.close() }
-        self.cancelRelay = CancelRelay(key: serversKey, to: destination, of: self.proxy.nodes) { [weak self] in
-            self?.close()
+        guard let target = self.proxy.sql.byKey[key], let cancellation = target.session?.cancel() else {
+            return self.close()
         }
-    }
-
-    /// Returns what a node has to be asked, if anything.
-    private func cancelRequest() -> (key: [UInt8], destination: Destination)? {
-        let key = self.session?.cancel()
-        self.carryOut()
-        guard let key, let link else { return nil }
-        return (key, link.destination)
+        target.carryOut()
+        switch cancellation {
+        case .forward(let serversKey):
+            guard let destination = target.link?.destination else { return self.close() }
+            self.cancelRelay = CancelRelay(key: serversKey, to: destination, of: self.proxy.nodes) { [weak self] in
+                self?.close()
+            }
+        case .askAgain: self.postponedCancel = key
+        case .done: self.close()
+        }
     }
 
     // MARK: From the node
