@@ -37,12 +37,6 @@ extension FailoverRecord {
         }
     }
 
-    /// Whether the space's own settings let no crash lose a commit that was acknowledged.
-    package var acknowledgesOnlyDurableCommits: Bool {
-        let mode = self.specification?.settings["synchronous_commit"]?.lowercased() ?? "on"
-        return self.quorum.lag == 0 && ["on", "local", "remote_write", "remote_apply"].contains(mode)
-    }
-
     /// Whether a session that was at rest in that term may go on in this one.
     ///
     /// - Parameters:

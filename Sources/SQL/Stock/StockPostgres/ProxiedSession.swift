@@ -145,7 +145,7 @@ final class ProxiedSession {
     }
 
     private func isDurable(by survey: CatalogSurvey) -> Bool {
-        self.space.record.acknowledgesOnlyDurableCommits && !survey.allowsEarlyCommits
+        self.space.record.quorum.lag == 0 && !survey.allowsEarlyCommits
             && !self.space.handovers.hasSeenEarlyCommits(in: self.term)
     }
 
