@@ -299,6 +299,7 @@ let testTargets: [Target] = [
             logging,
         ] + nio),
     tests(of: "PostgresLanguage"),
+    tests(of: "PostgresProxy", ["PostgresMessages", "Replication"]),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
     tests(
