@@ -289,7 +289,6 @@ let testTargets: [Target] = [
     tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
     tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
-    tests(of: "S3Proxy", ["Files", "Replication"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(
         of: "Database",
@@ -300,6 +299,7 @@ let testTargets: [Target] = [
             logging,
         ] + nio),
     tests(of: "PostgresLanguage"),
+    tests(of: "PostgresProxy", ["PostgresMessages", "Replication"]),
     tests(of: "PostgresAccess", ["Accounts", "PostgresMessages"]),
     tests(of: "PostgresFailover", ["Formats", "PostgresMessages", "PostgresSimulation", "Replication"]),
     tests(
