@@ -289,6 +289,7 @@ let testTargets: [Target] = [
     tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
     tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
+    tests(of: "S3Proxy", ["Files", "Replication"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),
     tests(
         of: "Database",
