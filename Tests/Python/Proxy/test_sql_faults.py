@@ -43,7 +43,8 @@ def database(request, databases):
 
 
 @pytest.fixture
-def create(cluster):
+def create(cluster, databases):
+    """Makes a further database."""
     yield lambda kind, *options: Database(cluster, "other", kind, *options)
     cluster.ask("space", "drop", "other")
 
