@@ -260,8 +260,8 @@ let tools = folder(
         layer(
             "Proxy",
             [
-                "AdminAPI", "ByteText", "Client", "Listening", "Platform", "PostgresMessages", "PostgresProxy",
-                "ProxyRouting", "RedisProxy", "RedisServer", "Replication", "S3Proxy", "TLS",
+                "AdminAPI", "ByteText", "Client", "Digests", "Listening", "Platform", "PostgresMessages",
+                "PostgresProxy", "ProxyRouting", "RedisProxy", "RedisServer", "Replication", "S3Proxy", "TLS",
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ] + nio + collections),
         layer("ProxyRouting", ["Replication"]),
@@ -286,7 +286,7 @@ let testTargets: [Target] = [
     tests(of: "Archiving", ["Formats", "Replication"]),
     tests(of: "Catalog", ["Accounts", "Replication"]),
     tests(of: "Sharding", ["Cache", "NodeCore", "Replication"]),
-    tests(of: "RedisProxy", ["Fuzzing", "NodeCore", "Replication"]),
+    tests(of: "RedisProxy", ["Cache", "Fuzzing", "NodeCore", "Replication"]),
     tests(of: "ProxyRouting", ["Replication"]),
     tests(of: "Files", ["Replication", "Formats"]),
     tests(of: "Chunks", ["Files", "Listening", "Replication", logging] + nio),

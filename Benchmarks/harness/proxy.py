@@ -4,6 +4,7 @@ import re
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Self
 from urllib.error import HTTPError
@@ -13,7 +14,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Failure, eventually
+from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, Cluster, Failure, eventually
+from harness.sickness import stopped
 
 
 class Proxy:
@@ -81,3 +83,20 @@ class Proxy:
 
     def reload(self) -> None:
         self.process.send_signal(signal.SIGHUP)
+
+
+def strike(cluster: Cluster, fault: str, node: int, meanwhile: Callable[[], object]) -> None:
+    """Kills, stops or freezes a node while `meanwhile` runs, and returns when the node is up again."""
+    if fault == "freeze":
+        with stopped(cluster.pid(node)):
+            meanwhile()
+        eventually("the node to be up", cluster.is_up)
+        return
+    if fault == "kill":
+        cluster.kill(node)
+    else:
+        cluster.stop(node)
+    try:
+        meanwhile()
+    finally:
+        cluster.start(node)

@@ -88,6 +88,22 @@ import Testing
         for _ in 0..<2 { #expect(self.cache.apply(removal) == ":200\r\n") }
     }
 
+    @Test(arguments: [false, true]) func aReplayLeavesAloneWhatAProxyHasResent(isResent: Bool) throws {
+        self.cache.attach(epoch: 1)
+        var pop = CommandCoding.encode(.lpop, [bytes("q")])
+        LaneTicket(use: LaneUse(owner: 1, lane: 7, epoch: 1), number: 1, firstAwaited: 1).stamp(&pop)
+        let lost = [CommandCoding.encode(.rpush, ["q", "a", "b"].map(bytes)), pop]
+        if isResent {
+            self.cache.attach(epoch: 2, resuming: 1)
+            self.cache.write(.lpop, "q", epoch: 2, number: 1)
+        }
+        // The lane's next client.
+        self.cache.attach(epoch: 3)
+        let part = try #require(Replay(lost, after: 1, maxBytes: 1 << 20).parts.first)
+        #expect(Replay.tookEffect(bytes(self.cache.apply(part.transaction))) == !isResent)
+        #expect(self.cache.machine.ask("llen", "q") == (isResent ? ":0\r\n" : ":1\r\n"))
+    }
+
     @Test func flushallLeavesTheLanes() {
         self.cache.attach(epoch: 1)
         self.cache.write(.flushall, number: 1)

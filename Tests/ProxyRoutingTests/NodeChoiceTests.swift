@@ -63,9 +63,9 @@ import Testing
 
     @Test func aClientTriesEveryNodeInTurn() {
         var watcher = Watcher()
-        #expect([nil, 1, 2, 3].map(watcher.choice.node(after:)) == [1, 2, 3, 1])
+        #expect([nil, 1, 2, 3].map { watcher.choice.node(after: $0) } == [1, 2, 3, 1])
         watcher.run(milliseconds: 1000, answering: [1, 3])
-        #expect([1, 3].map(watcher.choice.node(after:)) == [3, 1])
+        #expect([1, 3].map { watcher.choice.node(after: $0) } == [3, 1])
     }
 
     @Test func aClientGoesToItsLeaderUnlessThatIsUnwellOrHasJustFailedIt() {

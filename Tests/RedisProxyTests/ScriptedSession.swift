@@ -3,7 +3,7 @@ import Replication
 
 /// A session whose client and nodes are the test.
 final class ScriptedSession {
-    static let space = "+one durable"
+    static let space = "+one default"
 
     private(set) var session: RedisSession
     private var now = Instant(nanoseconds: 0)
@@ -37,6 +37,26 @@ final class ScriptedSession {
     /// The node sends these replies, one at a time.
     func answer(_ replies: String...) {
         for reply in replies { self.session.receive(Array((reply + "\r\n").utf8), now: self.now) }
+        self.collect()
+    }
+
+    /// The node sends these frames.
+    func push(_ frames: ProxyFrame...) {
+        for frame in frames { self.session.receive(frame.encoded, now: self.now) }
+        self.collect()
+    }
+
+    func holdResending() { self.session.mayResend = false }
+
+    func giveUpHarmfulRequests() {
+        self.session.giveUpHarmfulRequests()
+        self.collect()
+    }
+
+    /// A second from now, another node leads the cache.
+    func moveLeader() {
+        self.wait(seconds: 1)
+        self.session.noteBetterNode(exists: true, now: self.now)
         self.collect()
     }
 

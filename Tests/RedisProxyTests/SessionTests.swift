@@ -59,22 +59,22 @@ import Testing
 
     @Test func theNextNodeGetsSettingsWatchesAndTheOpenTransaction() {
         self.script.ask("HELLO 3", "CLIENT SETNAME a", "SELECT 16", "SELECT 99", "CLIENT SETNAME b", "WATCH k")
-        self.script.answer("%0", "+OK", "+OK", "+other durable", "-ERR out of range", "+OK", "+OK")
+        self.script.answer("%0", "+OK", "+OK", "+other shop", "-ERR out of range", "+OK", "+OK")
         self.script.ask("MULTI", "INCR k", "GET k")
         self.script.answer("+OK", "+QUEUED")
         _ = self.script.got()
 
         self.script.loseLink()
-        let restoration = ["HELLO 3", "SELECT 16", "CLIENT SETNAME b", "rewatch k", "MULTI", "INCR k"]
-        #expect(self.script.sent() == ["greeting"] + restoration + ["space"])
-        self.script.answer("+OK", "%0", "+OK", "+OK", "+OK", "+OK", "+QUEUED", "+other durable")
+        let settings = ["greeting", "HELLO 3", "SELECT 16", "CLIENT SETNAME b", "space"]
+        #expect(self.script.sent() == settings + ["rewatch k", "MULTI", "INCR k"])
+        self.script.answer("+OK", "%0", "+OK", "+OK", "+other shop", "+OK", "+OK", "+QUEUED")
         self.script.ask("EXEC")
         self.script.answer("+QUEUED", ":0", "*-1")
         #expect(self.script.sent() == ["GET k", "attach 7 1 0", "announce 11 11 0", "EXEC"])
         #expect(self.script.got() == ["+QUEUED", "*-1"])
 
         self.script.loseLink()
-        #expect(self.script.sent() == ["greeting"] + restoration.prefix(3) + ["space"])
+        #expect(self.script.sent() == settings)
     }
 
     @Test func resetForgetsTheState() {
@@ -87,10 +87,11 @@ import Testing
 
     // MARK: Closed rather than wrong
 
-    @Test(arguments: ["SUBSCRIBE news", "MONITOR", "CLIENT TRACKING ON", "CLIENT REPLY OFF"])
+    @Test(arguments: ["SUBSCRIBE __redis__:invalidate", "MONITOR", "CLIENT TRACKING ON REDIRECT 5", "CLIENT REPLY OFF"])
     func aStateThatCannotMoveEndsWithItsNode(request: String) {
         self.script.ask("PING", request, "PING")
-        self.script.answer("+PONG", ">1\r\n+anything")
+        self.script.answer("+PONG")
+        self.script.push(.push(Array(">1\r\n+anything\r\n".utf8)))
         #expect(self.script.sent() == ["PING", request, "PING"])
         #expect(self.script.got() == ["+PONG", ">1\r\n+anything"])
         self.script.loseLink()
@@ -132,17 +133,16 @@ import Testing
     }
 
     @Test func anotherHistoryClosesEvenAnIdleClient() {
-        self.script.move(to: "+restored durable")
+        self.script.move(to: "+restored default")
         #expect(self.script.isClosed)
     }
 
-    @Test func aCacheThatMayLoseWritesHasNoTicketsAndNoMoves() {
-        let script = ScriptedSession.connected(to: "+one lossy")
-        script.ask("INCR a")
-        #expect(script.sent() == ["INCR a"])
-        script.answer(":1")
-        script.loseLink()
-        #expect(script.isClosed)
+    @Test func selectingTheSameDatabaseAgainDoesNotHideAnotherHistory() {
+        self.script.ask("SELECT 0")
+        self.script.answer("+OK")
+        self.script.loseLink()
+        self.script.answer("+OK", "+OK", "+restored default")
+        #expect(self.script.isClosed)
     }
 
     @Test func withoutANodeTheClientGetsHonestErrorsAfterThirtySeconds() {

@@ -9,6 +9,8 @@ private struct Pair {
     var generator: CommandGenerator
     /// What MULTI has queued, as far as the replies told.
     var queued: [[[UInt8]]] = []
+    /// `ours` leads through `kintsugi proxy`.
+    var isProxied = false
 }
 
 /// What must be equal in two replies to one request. Everything, byte for byte, unless the request asks for what two
@@ -216,6 +218,39 @@ private struct Comparison {
         #expect(sent >= Self.requests)
     }
 
+    /// `Tests/Python/Proxy/test_differential.py` starts an empty node with a proxy at this port.
+    private static let proxyPort = getenv("DIFFERENTIAL_PROXY_PORT").flatMap { Int(String(cString: $0)) }
+
+    /// Each chunk has new connections, because the proxy stops following one that has made an error in a transaction.
+    @Test(.enabled(if: Self.proxyPort != nil)) func repliesThroughAProxyAreTheSameBytes() throws {
+        let reference = try ReferenceServer()
+        let port = try #require(Self.proxyPort)
+        var sent = 0
+        var differences: [String: [String]] = [:]
+        while sent < Self.requests, differences.count <= 40 {
+            var pair = Pair(
+                reference: try reference.connect(), ours: try ClientSocket(port: port),
+                generator: CommandGenerator(seed: Self.seed &* 1_000_000 &+ UInt64(sent)), isProxied: true)
+            let version = sent.isMultiple(of: 2) ? "2" : "3"
+            for socket in [pair.reference, pair.ours] { _ = try socket.ask("HELLO", version) }
+            sent += try Self.exchange(&pair, seed: Self.seed, at: sent, &differences)
+        }
+        for (name, difference) in differences.sorted(by: { $0.key < $1.key }) {
+            Issue.record("\(difference.count) × \(name): \(difference.prefix(3).joined(separator: "\n    "))")
+        }
+    }
+
+    /// The proxy answers logins and RESET itself, and the node lists the proxy's own connections too.
+    private static func differsBehindAProxy(_ request: [[UInt8]]) -> Bool {
+        let words = request.map { String(decoding: $0, as: UTF8.self).lowercased() }
+        return switch words.first {
+        case "auth", "reset": true
+        case "hello": words.contains("auth")
+        case "client": words.contains("list")
+        default: false
+        }
+    }
+
     /// Sends one chunk of random requests to both; how many.
     private static func exchange(
         _ pair: inout Pair, seed: UInt64, at sent: Int, _ differences: inout [String: [String]]
@@ -225,6 +260,7 @@ private struct Comparison {
         for at in requests.indices where Self.isOfLaterRedis(requests[at].words) {
             requests[at].words.removeSubrange(1...)
         }
+        if pair.isProxied { requests.removeAll { Self.differsBehindAProxy($0.words) } }
         for at in requests.indices where requests[at].isInline {
             requests[at].isInline = Self.line(requests[at].words).count <= Self.longestLine
         }

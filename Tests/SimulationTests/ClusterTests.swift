@@ -190,6 +190,7 @@ import Testing
         case .resendsWithoutTicket: [.exactlyOnce]
         case .keepsOneReply: [.proxyHidesFaults]
         case .resubscribes: [.messagesInOrder]
+        case .movesDespiteLoss, .staysDespiteLoss: [.noAcknowledgedWriteLost]
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]

@@ -107,6 +107,16 @@ package final class TLSContext: @unchecked Sendable {
         return context
     }
 
+    /// For clients whose authorities are in no file.
+    package static func client(trustingCertificates authorities: [Certificate]) throws(TLSFailure) -> TLSContext {
+        let context = try Self.client(trusting: [])
+        let store = SSL_CTX_get_cert_store(context.pointer)
+        for authority in authorities where X509_STORE_add_cert(store, authority.pointer) != 1 {
+            throw TLSFailure.last()
+        }
+        return context
+    }
+
     /// For connections whose sides have a secret in common, and no certificates. TLS 1.3, with keys that are drawn anew for each: who
     /// learns the secret later does not read what was said before.
     package static func secret(isServer: Bool) -> TLSContext {

@@ -243,6 +243,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
                 "the space's primary or its in-sync replicas have changed meanwhile: try again",
                 formerly: "who leads the space, or counts in it, has changed meanwhile: look again")
         }
+        if self.version >= Feature.proxyLanes.version { record.countRecovery() }
         if self.spaces[recovery.group]?.placement != nil {
             let nodes = recovery.lost.map(\.node).filter { $0 != recovery.primary.member.node }
             for copy in record.copies where nodes.contains(copy.node) || recovery.lost.contains(copy) {

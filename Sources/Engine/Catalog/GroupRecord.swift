@@ -74,6 +74,8 @@ package struct GroupRecord: Sendable, Hashable {
     package private(set) var former: MemberID?
     /// Those that led before a term and may have more than its leader began with: what was lost with them is not known.
     package private(set) var silent: [Silent] = []
+    /// How many of its eras began with a recovery. Those before protocol version 10 are not counted.
+    package private(set) var recoveries: UInt32 = 0
 
     package struct Silent: Sendable, Hashable {
         package var term: Term
@@ -105,8 +107,9 @@ package struct GroupRecord: Sendable, Hashable {
 
     init(
         version: UInt64, strategy: Strategy, term: Term, primary: Primary?, counting: [MemberID], copies: [MemberID],
-        minCopies: Int, history: TermHistory, former: MemberID? = nil, silent: [Silent] = []
+        minCopies: Int, history: TermHistory, former: MemberID? = nil, silent: [Silent] = [], recoveries: UInt32 = 0
     ) {
+        self.recoveries = recoveries
         self.former = former
         self.silent = silent
         self.history = history
@@ -217,6 +220,8 @@ package struct GroupRecord: Sendable, Hashable {
         self.version += 1
         return true
     }
+
+    mutating func countRecovery() { self.recoveries &+= 1 }
 
     private mutating func beginEra(after end: LogEnd) {
         self.term = Term.first(ofEra: self.term.era + 1)

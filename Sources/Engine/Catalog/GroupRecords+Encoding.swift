@@ -120,6 +120,7 @@ extension GroupRecords {
     /// the primary, those that count, those that keep a copy, u8 least number that counts; then, where terms' beginnings are kept,
     /// u8 count, each u64 term, u64 index of the entry before it, whose highest bit says that it is of a whole era; then who led
     /// last, where nobody does, and u8 count of those that led before a term and were not heard, each u64 term and member.
+    /// From version 10 on, a u32 follows if the group was recovered, and says how often.
     func encode(into out: inout FieldWriter) {
         out.put(UInt16(self.all.count))
         for (group, record) in self.all {
@@ -148,6 +149,7 @@ extension GroupRecords {
                     out.put(silent.term)
                     out.put(silent.member)
                 }
+                if record.recoveries > 0 { out.put(record.recoveries) }
             }
         }
     }
@@ -183,7 +185,7 @@ extension GroupRecords {
                 version: version, strategy: strategy, term: term,
                 primary: run == 0 ? nil : GroupRecord.Primary(member: primary, run: run), counting: counting,
                 copies: copies, minCopies: Int(minCopies), history: TermHistory(beginnings), former: former,
-                silent: silent)
+                silent: silent, recoveries: record.take(UInt32.self) ?? 0)
         }
     }
 }

@@ -79,6 +79,11 @@ package struct ServiceHost {
     package func redisAddress(of node: NodeID) -> (host: String, port: Int)? { self.node.redisAddress(of: node) }
 
     package func rollbacks(of group: GroupID) -> Int { self.node.core.desk.rollbacks[group] ?? 0 }
+    package func recoveries(of group: GroupID) -> UInt32 { self.node.core.recoveries(of: group) }
+    package func losablePosition(in group: GroupID) -> LogPosition? { self.node.core.losablePosition(in: group) }
+    package func fate(of entry: LogPosition, in group: GroupID) -> EntryFate {
+        self.node.core.fate(of: entry, in: group)
+    }
 
     // MARK: Exports
 

@@ -2,6 +2,7 @@
 ///
 /// Those that share a key, be it through others, make one transaction. It watches its keys at the index that the log was cut
 /// after, so it takes effect as a whole or, where one of them was written since, not at all. Done twice it is done once.
+/// It also watches the lanes of a proxy's writes, and does nothing if the proxy may have sent one of them again.
 package struct Replay: Sendable {
     package struct Part: Sendable {
         /// For the log.
@@ -49,13 +50,18 @@ package struct Replay: Sendable {
             }
             joined[part].commands += found.map { (place, $0.bytes) }
         }
+        let lanes = commands.map(Self.lane)
         for part in joined where !part.commands.isEmpty {
             let commands = part.commands.enumerated().sorted {
                 ($0.element.place, $0.offset) < ($1.element.place, $1.offset)
             }
-            let places = Set(part.commands.map(\.place)).count
-            var arguments: [[UInt8]] = [Self.bytes(UInt32(part.keys.count))]
-            for key in part.keys {
+            let origins = Set(part.commands.map(\.place))
+            let places = origins.count
+            let watched =
+                part.keys
+                + Set(origins.compactMap { lanes[$0] }).sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
+            var arguments: [[UInt8]] = [Self.bytes(UInt32(watched.count))]
+            for key in watched {
                 arguments.append(Self.bytes(WatchMark(database: key.database, index: index).rawValue) + key.bytes)
             }
             let trial = CommandCoding.encode(.exec, arguments)
@@ -84,6 +90,12 @@ package struct Replay: Sendable {
         }
         while let argument = reader.next() { words.append(String(decoding: argument, as: UTF8.self)) }
         return words
+    }
+
+    /// What stands for the use of a lane among the watched keys. Nil for a command without a ticket.
+    private static func lane(of command: [UInt8]) -> Key? {
+        let ticket = command.withUnsafeBytes { LaneTicket(carriedBy: $0) }
+        return ticket.map { Key(database: Databases.lanes, bytes: $0.use.encoded) }
     }
 
     private static func bytes<T: FixedWidthInteger>(_ value: T) -> [UInt8] {

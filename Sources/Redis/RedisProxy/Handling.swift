@@ -40,6 +40,16 @@ struct Handling: Equatable {
         Handling(order: .alone, retry: .free, change: change)
     }
 
+    /// A change that does not affect how the requests behind it are handled, so they need not wait for its reply.
+    private static func reading(_ change: ConnectionState.Change) -> Handling {
+        Handling(order: .read, retry: .free, change: change)
+    }
+
+    /// Whether the request subscribes to the invalidations of other connections, which know this one by its ID at one node.
+    static func takesRedirects(_ words: RequestWords) -> Bool {
+        words[0].spells("subscribe") && words.contains { $0.elementsEqual("__redis__:invalidate".utf8) }
+    }
+
     /// Nil for a request that gives its connection a state which cannot move to another node.
     static func of(_ words: RequestWords, in state: ConnectionState) -> Handling? {
         let spec = words[0].withUnsafeBytes { CommandTable.spec(named: $0) }
@@ -91,16 +101,20 @@ struct Handling: Equatable {
         case .ping, .echo, .info, .role, .time, .lastsave, .command, .cluster, .auth, .discard: .read
         case .multi: .changing(.begin)
         case .unwatch: .changing(.unwatch)
-        // Each watched key would have to be restored in its own database.
-        case .select: state.isWatching ? nil : .changing(.set(.database))
+        // Each watched key would have to be restored in its own database, and each subscription in its own cache.
+        case .select: state.isWatching || !state.subscriptions.isEmpty ? nil : .changing(.set(.database))
         case .hello: Self.ofHello(words)
         case .client: Self.ofClient(words)
         case .config: words.count > 1 && words[1].spells("get") ? .read : .once
         // An attachment is a write behind all earlier ones, so at another node these wait for those too.
         case .wait, .waitaof: Handling(order: .alone, retry: .ticketed, blocks: true)
-        case .subscribe, .psubscribe, .ssubscribe, .unsubscribe, .punsubscribe, .sunsubscribe, .monitor, .sync, .psync,
-            .replconf:
-            nil
+        case .subscribe: Self.takesRedirects(words) ? nil : .reading(.subscribe(.channel))
+        case .psubscribe: .reading(.subscribe(.pattern))
+        case .ssubscribe: .reading(.subscribe(.shard))
+        case .unsubscribe: .reading(.unsubscribe(.channel))
+        case .punsubscribe: .reading(.unsubscribe(.pattern))
+        case .sunsubscribe: .reading(.unsubscribe(.shard))
+        case .monitor, .sync, .psync, .replconf: nil
         default: .once
         }
     }
@@ -115,6 +129,7 @@ struct Handling: Equatable {
     }
 
     private static func ofClient(_ words: RequestWords) -> Handling? {
+        if words.count == 2, words[1].spells("id") { return .reading(.learnID) }
         guard words.count > 2 else { return .read }
         switch String(decoding: words[1].prefix(16), as: UTF8.self).lowercased() {
         case "setname": return .changing(.set(.name))
@@ -122,7 +137,10 @@ struct Handling: Equatable {
         case "no-evict": return .changing(.set(.noEvict))
         case "no-touch": return .changing(.set(.noTouch))
         case "kill", "unblock": return .once
-        case "tracking", "caching", "reply": return nil
+        case "tracking" where words.contains(where: { $0.spells("redirect") }): return nil
+        case "tracking": return .changing(words[2].spells("off") ? .endTracking : .track)
+        case "caching": return .reading(.exceptFromTracking)
+        case "reply": return nil
         default: return .read
         }
     }

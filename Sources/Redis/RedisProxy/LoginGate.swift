@@ -6,10 +6,13 @@ package struct ProxyLogin: Equatable, Sendable {
     package var user: String?
     /// Nil for a cluster without a password.
     package var password: String?
+    /// The cache that database 0 stands for. Without one, the node chooses it by the user's rights.
+    package var cache: String?
 
-    package init(user: String?, password: String?) {
+    package init(user: String?, password: String?, cache: String? = nil) {
         self.user = user
         self.password = password
+        self.cache = cache
     }
 
     /// What follows the greeting on each connection to a node.

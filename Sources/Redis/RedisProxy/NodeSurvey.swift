@@ -17,14 +17,28 @@ package struct NodeSurvey: Codable, Equatable, Sendable {
         }
     }
 
+    package struct Peer: Codable, Equatable, Sendable {
+        package var id: Int
+        /// Its Redis address. It is missing if the peer has not connected since this node started.
+        package var address: String?
+
+        package init(id: Int, address: String?) {
+            self.id = id
+            self.address = address
+        }
+    }
+
+    /// The node's number.
+    package var id: Int
     /// The node's own addresses for clients, by the NAME of `--NAME-listen`. A host may be a wildcard.
     package var listeners: [String: String]
-    /// The other nodes' Redis addresses.
-    package var peers: [String]
+    /// All other nodes.
+    package var peers: [Peer]
     /// Only those in which the proxy's user has a right.
     package var spaces: [Space]
 
-    package init(listeners: [String: String], peers: [String], spaces: [Space]) {
+    package init(id: Int, listeners: [String: String], peers: [Peer], spaces: [Space]) {
+        self.id = id
         self.listeners = listeners
         self.peers = peers
         self.spaces = spaces

@@ -16,6 +16,11 @@ package struct ProxiedConnection: Sendable {
 
     /// It has asked for the node's health, and so stands for the proxy itself.
     package var isProbe = false
+    /// The name of the cache that database 0 stands for.
+    package var home: [UInt8]?
+    /// Its subscriptions are being restored, and it gets no message until it is resumed.
+    package var holdsMessages = false
+    package var history = ProxiedHistory()
 
     package init() {}
 

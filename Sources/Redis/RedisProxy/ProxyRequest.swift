@@ -6,9 +6,15 @@ package enum ProxyRequest: Equatable, Sendable {
     /// Comes first, before the login. From then on the node closes the connection instead of giving an error that another
     /// node might not give.
     case greeting
-    /// The reply is the selected cache's `SpaceMark`.
-    case space
-    /// The reply is OK if the node serves. From then on the node sends `stoppingNotice` before a planned stop.
+    /// Makes database 0 stand for the cache of this name, and selects it.
+    case home([UInt8])
+    /// The reply is the selected cache's `SpaceMark`, or an error if the cache has lost an entry that the client has seen.
+    case space(seen: [ShardPosition])
+    /// Keeps messages from the connection while its subscriptions are restored.
+    case hold
+    /// Ends `hold`, beginning with the messages after these positions. A node that lacks some replies with an error, and closes.
+    case resume(after: [MessagePosition])
+    /// The reply is OK if the node serves, and otherwise `cutOffNotice`. From then on the node sends `stoppingNotice` before a planned stop.
     case health
     /// The reply is a `NodeSurvey`. It needs no greeting, so `kintsugi connect` can ask for it too.
     case survey
@@ -34,12 +40,16 @@ package enum ProxyRequest: Equatable, Sendable {
     }
 
     package static let name: StaticString = "kintsugi.proxy"
+    package static let cutOffNotice = Array("+CUTOFF\r\n".utf8)
     package static let stoppingNotice = Array("+STOPPING\r\n".utf8)
 
     package var words: RequestWords {
         switch self {
         case .greeting: Self.words("greeting", [])
-        case .space: Self.words("space", [])
+        case .home(let name): Self.words("home", []) + [name]
+        case .space(let seen): Self.words("space", seen.flatMap(\.numbers))
+        case .hold: Self.words("hold", [])
+        case .resume(let positions): Self.words("resume", positions.flatMap(\.numbers))
         case .health: Self.words("health", [])
         case .survey: Self.words("survey", [])
         case .attach(let lane, let epoch, let resumedEpoch): Self.words("attach", [lane, epoch, resumedEpoch])
@@ -56,11 +66,21 @@ package enum ProxyRequest: Equatable, Sendable {
             self = .rewatch(keys: arguments)
             return
         }
+        if words[1].spells("home"), arguments.count == 1 {
+            self = .home(arguments[0])
+            return
+        }
+        guard arguments.count <= Self.maxNumbers else { return nil }
         let numbers = arguments.compactMap { UInt64(String(decoding: $0, as: UTF8.self)) }
         guard numbers.count == arguments.count else { return nil }
         switch (String(decoding: words[1], as: UTF8.self), numbers.count) {
         case ("greeting", 0): self = .greeting
-        case ("space", 0): self = .space
+        case ("space", let count) where count.isMultiple(of: ShardPosition.numberCount):
+            self = .space(seen: Self.split(numbers, by: ShardPosition.numberCount).map(ShardPosition.init(numbers:)))
+        case ("hold", 0): self = .hold
+        case ("resume", let count) where count.isMultiple(of: MessagePosition.numberCount):
+            self = .resume(
+                after: Self.split(numbers, by: MessagePosition.numberCount).map(MessagePosition.init(numbers:)))
         case ("health", 0): self = .health
         case ("survey", 0): self = .survey
         case ("attach", 3): self = .attach(lane: numbers[0], epoch: numbers[1], resumedEpoch: numbers[2])
@@ -70,7 +90,13 @@ package enum ProxyRequest: Equatable, Sendable {
         }
     }
 
+    /// Enough for the positions of a client that has used thousands of shards.
+    private static let maxNumbers = 12_288
     private static let nameBytes = Array("\(Self.name)".utf8)
+
+    private static func split(_ numbers: [UInt64], by size: Int) -> [[UInt64]] {
+        stride(from: 0, to: numbers.count, by: size).map { Array(numbers[$0..<$0 + size]) }
+    }
 
     private static func words(_ verb: String, _ numbers: [UInt64]) -> RequestWords {
         [Self.nameBytes, Array(verb.utf8)] + numbers.map { Array(String($0).utf8) }

@@ -26,11 +26,18 @@ package struct RedisSession {
     /// A cache drops the lanes that were attached longest ago, so a client that writes renews its attachment.
     private static let attachmentLifetime = Nanoseconds.seconds(60)
     private static let refusalLifetime = Nanoseconds.seconds(1)
+    /// A link follows its cache's leader only once it is so old. That spares short connections, and those that the leader turns away.
+    private static let settlingTime = Nanoseconds.seconds(1)
+    /// A command that has waited so long for a key has not crashed its node.
+    private static let harmlessWait = Nanoseconds.seconds(5)
+    /// A subscriber is closed when so many nodes have lacked its messages.
+    private static let maxRefusedResumptions = 3
+    private static let invalidationOfAll = Array(">2\r\n$10\r\ninvalidate\r\n_\r\n".utf8)
 
     private enum Mode {
         /// The session follows each request and its reply.
         case following
-        /// Requests and bytes pass unseen, and the client's connection ends with the link.
+        /// Requests and replies pass without being counted, and the client's connection ends with the link.
         case passing
         case closed
     }
@@ -42,6 +49,9 @@ package struct RedisSession {
         case restoration
         case space
         case attachment(epoch: UInt64, isResuming: Bool)
+        case resumption
+        /// It stands for the end of a link that the node has said it will close.
+        case end
     }
 
     private struct Link {
@@ -50,6 +60,14 @@ package struct RedisSession {
         var errands: Deque<Errand> = []
         /// The outcome of its last attachment.
         var attachment: (isGranted: Bool, until: Instant)?
+        /// Another node leads the client's cache, or this one stops.
+        var isOutdone = false
+        /// It has answered one of the client's requests.
+        var hasServed = false
+        /// The client has asked for a copy of the cache, which does not come as replies.
+        var isRaw = false
+        /// The client listens for the invalidations of other connections.
+        var takesRedirects = false
     }
 
     package private(set) var lane: Lane
@@ -61,9 +79,10 @@ package struct RedisSession {
     private var requests = RequestQueue()
     private var link: Link?
     private var retries = RetryPace()
-    private var space: SpaceMark?
-    /// The client has selected a database, and no node has said yet whether that is in `space`.
-    private var mayHaveChangedSpace = false
+    private var history = SeenHistory()
+    private var refusedResumptions = 0
+    /// False while the client's `RequestTrail` does not allow another link. The shell sets it before `linkEnded` and `tick`.
+    package var mayResend = true
     /// Of the last attachment that was granted. Each ticket that is in doubt was sent in it, or before it resumed the lane.
     private var grantedEpoch: UInt64 = 0
     /// Since when no node has served the client.
@@ -78,6 +97,18 @@ package struct RedisSession {
 
     package var hasLoggedIn: Bool { self.gate.isOpen }
     package var wantsRequests: Bool { self.mode != .closed && !self.isInputEnded && !self.requests.isFull }
+
+    /// The name of the client's cache, if it is known.
+    package var cacheName: String? { self.history.current?.name ?? self.gate.login.cache }
+    /// The number of the oldest request without a reply.
+    package var firstAwaited: UInt64? { self.requests.all.first?.number }
+
+    /// The number of the last request that would be to blame if the link's node crashed now.
+    package func lastSuspectRequest(now: Instant) -> UInt64? {
+        guard let link, let request = self.requests.lastSent, let sentAt = request.firstSentAt else { return nil }
+        let hasWaited = now - max(sentAt, link.openedAt) > Self.harmlessWait
+        return hasWaited && self.waitsForKey(request) ? nil : request.number
+    }
 
     package mutating func takeEffects() -> [Effect] { exchange(&self.effects, with: []) }
 
@@ -105,13 +136,13 @@ package struct RedisSession {
 
     /// Takes bytes from the link.
     package mutating func receive(_ bytes: some Collection<UInt8>, now: Instant) {
-        guard self.mode == .following else {
+        guard self.link?.isRaw == false else {
             if self.mode == .passing { self.effects.append(.reply(Array(bytes))) }
             return
         }
         self.link?.scanner.append(bytes)
         do {
-            while self.mode == .following, let reply = try self.link?.scanner.next() { self.take(reply: reply, now) }
+            while let reply = try self.link?.scanner.next() { try self.take(fromNode: reply, now) }
         } catch {
             self.giveUp(because: "the proxy does not understand the node's reply")
         }
@@ -123,13 +154,25 @@ package struct RedisSession {
         guard let link = self.link.take() else { return }
         guard self.mode == .following else { return self.close() }
         guard !self.requests.contains(.never) else { return self.giveUp(because: "the node has failed") }
-        guard self.space?.mayLoseWrites != true else {
-            return self.giveUp(because: "the node has failed, and the cache may have lost writes")
-        }
+        // No node tracks the keys that the client remembers any more. It learns no others before tracking is restored.
+        if self.state.hearsInvalidations { self.effects.append(.reply(Self.invalidationOfAll)) }
         self.requests.rewind()
         self.unservedSince = self.unservedSince ?? now
         self.retries.noteEnd(ofLinkOpenedAt: link.openedAt, now: now)
         self.advance(now)
+    }
+
+    /// The client's `RequestTrail` has forbidden another link.
+    package mutating func giveUpHarmfulRequests() {
+        self.giveUp(because: "two nodes have failed while they had this request, so it may be what crashes them")
+    }
+
+    /// Says whether a new link would go to a better node. The client then moves before one of its next requests.
+    package mutating func noteBetterNode(exists: Bool, now: Instant) {
+        guard let link, now - link.openedAt >= Self.settlingTime else { return }
+        self.link?.isOutdone = exists && link.hasServed
+        // New connections could not name this one, because they go to the other node.
+        if exists, link.takesRedirects { self.close() }
     }
 
     /// To be called many times a second.
@@ -139,9 +182,11 @@ package struct RedisSession {
         self.advance(now)
     }
 
-    /// The proxy's file has changed. A client of another user has to log in anew.
+    /// The proxy's file has changed. A client of another user, or of another default cache, has to connect anew.
     package mutating func replaceLogin(by login: ProxyLogin) {
-        guard login.user == self.gate.login.user else { return self.giveUp(because: "the proxy has another user now") }
+        guard login.user == self.gate.login.user, login.cache == self.gate.login.cache else {
+            return self.giveUp(because: "the proxy has another user or cache now")
+        }
         self.gate.login = login
     }
 
@@ -161,6 +206,10 @@ package struct RedisSession {
     /// Sends or answers the first request that is not under way. Returns false if it has to wait.
     private mutating func begin(_ request: RequestQueue.Request, _ now: Instant) -> Bool {
         guard case .forward(let words) = request.verdict else { return self.answerLocally(request.verdict) }
+        if self.link?.isOutdone == true, self.link?.errands.isEmpty == true, self.state.movesFreely {
+            guard self.requests.sentCount == 0 else { return false }
+            self.closeLink()
+        }
         self.openLinkIfDue(now)
         guard self.link?.errands.isEmpty == true, !self.requests.isHeld else { return false }
         guard var handling = Handling.of(words, in: self.state) else {
@@ -192,7 +241,6 @@ package struct RedisSession {
     ///
     /// Without an attachment, a write still goes to the node, which knows the right error for a reader or a full disk.
     private mutating func attachIfDue(_ now: Instant) -> Bool? {
-        if self.space?.mayLoseWrites == true { return false }
         if let attachment = self.link?.attachment, now < attachment.until { return attachment.isGranted }
         guard self.requests.sentCount == 0 else { return nil }
         let isResuming = self.requests.hasTicketsToResend
@@ -204,14 +252,20 @@ package struct RedisSession {
     }
 
     private mutating func openLinkIfDue(_ now: Instant) {
-        guard self.link == nil, self.retries.isDue(now) else { return }
+        guard self.link == nil, self.mayResend, self.retries.isDue(now) else { return }
         self.link = Link(openedAt: now)
         self.effects.append(.connect)
         self.run(.greeting, ProxyRequest.greeting.words)
         if let login = self.gate.login.request { self.run(.restoration, login) }
-        for words in self.state.restoration { self.run(.restoration, words) }
-        self.run(.space, ProxyRequest.space.words)
+        if let cache = self.gate.login.cache { self.run(.restoration, ProxyRequest.home(Array(cache.utf8)).words) }
+        for words in self.state.restorationOfSettings { self.run(.restoration, words) }
+        self.askForSpace()
+        for words in self.state.restorationOfWork { self.run(.restoration, words) }
+        guard !self.state.subscriptions.isEmpty else { return }
+        self.run(.resumption, ProxyRequest.resume(after: self.state.subscriptions.positions).words)
     }
+
+    private mutating func askForSpace() { self.run(.space, ProxyRequest.space(seen: self.history.positions).words) }
 
     private mutating func run(_ errand: Errand, _ words: RequestWords) {
         self.link?.errands.append(errand)
@@ -232,7 +286,7 @@ package struct RedisSession {
             self.effects.append(.reply(Array("+RESET\r\n".utf8)))
             self.closeLink()
             self.state = ConnectionState()
-            self.space = nil
+            self.history = SeenHistory()
             self.unservedSince = nil
         case .quit:
             self.effects.append(.reply(.ok))
@@ -244,18 +298,34 @@ package struct RedisSession {
 
     // MARK: Replies
 
+    private mutating func take(fromNode bytes: [UInt8], _ now: Instant) throws(ReplyScanner.Malformed) {
+        guard bytes.first == ProxyFrame.marker else { return self.take(reply: bytes, now) }
+        switch ProxyFrame(reply: bytes) {
+        case .confirmations(let reply): self.take(reply: reply, now)
+        case .push(let push): self.effects.append(.reply(push))
+        case .messages(let pushes, let position):
+            self.state.subscriptions.note(position)
+            if !pushes.isEmpty { self.effects.append(.reply(pushes)) }
+        case .progress(let position): self.history.note(position)
+        case nil: throw ReplyScanner.Malformed()
+        }
+    }
+
     private mutating func take(reply: [UInt8], _ now: Instant) {
+        guard self.mode == .following else { return self.effects.append(.reply(reply)) }
         if let errand = self.link?.errands.popFirst() { return self.finish(errand, with: reply, now) }
         guard self.requests.sentCount > 0 else { return self.giveUp(because: "the node has sent an unasked reply") }
         let request = self.requests.removeFirst()
         self.effects.append(.reply(reply))
         self.unservedSince = nil
-        guard let change = request.handling?.change else { return }
-        guard self.state.follow(change, request.words, hasFailed: reply.isError) else { return self.beginPassing() }
-        if change == .set(.database), !reply.isError {
-            self.mayHaveChangedSpace = true
-            self.run(.space, ProxyRequest.space.words)
+        self.link?.hasServed = true
+        if request.wasResent, request.isInDoubt, self.state.hearsInvalidations {
+            // It may be the first reply, with values that were read before this node tracked their keys.
+            self.effects.append(.reply(Self.invalidationOfAll))
         }
+        let change = request.handling?.change
+        guard self.state.follow(change, request.words, hasFailed: reply.isError) else { return self.beginPassing() }
+        if change == .set(.database), !reply.isError { self.askForSpace() }
     }
 
     private mutating func finish(_ errand: Errand, with reply: [UInt8], _ now: Instant) {
@@ -266,12 +336,19 @@ package struct RedisSession {
             self.giveUp(with: reply)
         case .greeting, .restoration: break
         case .space: self.enter(SpaceMark(reply: reply))
+        case .resumption where reply.isError:
+            self.refusedResumptions += 1
+            guard self.refusedResumptions < Self.maxRefusedResumptions else { return self.giveUp(with: reply) }
+            self.link?.errands.append(.end)
+        case .resumption: self.refusedResumptions = 0
+        case .end: self.giveUp(because: "the node has sent an unasked reply")
         case .attachment where reply.isError:
             self.link?.attachment = (isGranted: false, until: now + Self.refusalLifetime)
         case .attachment(let epoch, _):
             self.grantedEpoch = epoch
             self.link?.attachment = (isGranted: true, until: now + Self.attachmentLifetime)
         }
+        if self.link?.errands.isEmpty == true, self.requests.all.isEmpty { self.unservedSince = nil }
     }
 
     package static func explain(refusedGreeting reply: [UInt8]) -> String {
@@ -279,14 +356,10 @@ package struct RedisSession {
     }
 
     private mutating func enter(_ space: SpaceMark?) {
-        let isExpected = self.space == nil || self.space == space || self.mayHaveChangedSpace
-        guard space != nil, isExpected else {
-            return self.giveUp(because: "the cache was restored, recovered or converted")
+        if space != self.history.current { self.link?.attachment = nil }
+        guard let space, self.history.enter(space, as: self.state.database) else {
+            return self.giveUp(because: "the cache was restored, recovered or replaced")
         }
-        if space != self.space { self.link?.attachment = nil }
-        self.space = space
-        self.mayHaveChangedSpace = false
-        if self.requests.all.isEmpty { self.unservedSince = nil }
     }
 
     // MARK: Staying with one node
@@ -294,7 +367,6 @@ package struct RedisSession {
     private mutating func beginPassing() {
         guard !self.requests.hasTicketsToResend else { return self.giveUp(because: "the node has failed") }
         self.mode = .passing
-        if let rest = self.link?.scanner.takeRest(), !rest.isEmpty { self.effects.append(.reply(rest)) }
         let unsent = self.requests.all.dropFirst(self.requests.sentCount).map(\.verdict)
         self.requests = RequestQueue()
         for verdict in unsent where self.mode == .passing { self.pass(verdict) }
@@ -304,10 +376,18 @@ package struct RedisSession {
     /// The proxy no longer knows where a reply of its own would belong.
     private mutating func pass(_ verdict: LoginGate.Verdict) {
         switch verdict {
-        case .forward(let words): self.effects.append(.send(words))
+        case .forward(let words):
+            if Handling.takesRedirects(words) { self.link?.takesRedirects = true }
+            if words[0].spells("sync") { self.passRawBytes() }
+            self.effects.append(.send(words))
         case .quit: self.effects.append(.send([Array("QUIT".utf8)]))
         case .answer, .reset: self.close()
         }
+    }
+
+    private mutating func passRawBytes() {
+        self.link?.isRaw = true
+        if let rest = self.link?.scanner.takeRest(), !rest.isEmpty { self.effects.append(.reply(rest)) }
     }
 
     // MARK: The end
@@ -333,24 +413,5 @@ package struct RedisSession {
         self.requests = RequestQueue()
         self.closeLink()
         self.effects.append(.close)
-    }
-}
-
-/// Spaces out the links of a session whose links keep ending.
-private struct RetryPace {
-    private static let firstPause = Nanoseconds.milliseconds(10)
-    private static let longestPause = Nanoseconds.milliseconds(250)
-    /// A link that has lasted so long was no failed attempt.
-    private static let goodLife = Nanoseconds.seconds(1)
-
-    private var pause: Nanoseconds = 0
-    private var nextAt = Instant(nanoseconds: 0)
-
-    func isDue(_ now: Instant) -> Bool { now >= self.nextAt }
-
-    mutating func noteEnd(ofLinkOpenedAt opened: Instant, now: Instant) {
-        if now - opened >= Self.goodLife { self.pause = 0 }
-        self.nextAt = now + self.pause
-        self.pause = min(max(2 * self.pause, Self.firstPause), Self.longestPause)
     }
 }

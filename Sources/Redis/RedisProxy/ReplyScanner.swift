@@ -1,4 +1,4 @@
-/// Cuts a node's bytes into whole replies of RESP2 or RESP3. Each byte is looked at about once.
+/// Cuts a node's bytes into whole replies of RESP2 or RESP3, and `ProxyFrame`s. Each byte is looked at about once.
 package struct ReplyScanner: Sendable {
     package struct Malformed: Error {}
 
@@ -54,11 +54,11 @@ package struct ReplyScanner: Sendable {
         self.missing -= 1
         switch line.first.map({ Unicode.Scalar($0) }) {
         case "+", "-", ":", "_", ",", "#", "(": break
-        case "$", "=", "!":
+        case "$", "=", "!", "@":
             if let length = try Self.length(in: line) { self.cursor += length + 2 }
         case "*", "~": self.missing += try Self.length(in: line) ?? 0
         case "%": self.missing += try 2 * (Self.length(in: line) ?? 0)
-        // That includes a push, which answers no request.
+        // That includes a push, which a node sends in a frame.
         default: throw Malformed()
         }
     }

@@ -10,6 +10,7 @@ struct RequestQueue {
         /// How it was sent last; nil if it never was.
         fileprivate(set) var handling: Handling?
         fileprivate(set) var firstSentAt: Instant?
+        fileprivate(set) var wasResent = false
 
         var words: RequestWords { if case .forward(let words) = self.verdict { words } else { [] } }
 
@@ -28,6 +29,7 @@ struct RequestQueue {
 
     var isFull: Bool { self.all.count >= LaneTicket.maxAwaited || self.bytes >= Self.maxBytes }
     var firstUnsent: Request? { self.sentCount < self.all.count ? self.all[self.sentCount] : nil }
+    var lastSent: Request? { self.sentCount > 0 ? self.all[self.sentCount - 1] : nil }
 
     func contains(_ retry: Handling.Retry) -> Bool { self.all.contains { $0.handling?.retry == retry } }
 
@@ -57,6 +59,7 @@ struct RequestQueue {
 
     /// Of `firstUnsent`.
     mutating func noteSent(as handling: Handling, now: Instant) {
+        self.all[self.sentCount].wasResent = self.all[self.sentCount].handling != nil
         self.all[self.sentCount].handling = handling
         if self.all[self.sentCount].firstSentAt == nil { self.all[self.sentCount].firstSentAt = now }
         self.sentCount += 1

@@ -2,24 +2,27 @@ package import Replication
 
 /// Tells whether two connections reach the same data. A client moves only between connections with equal marks.
 package struct SpaceMark: Hashable, Sendable {
+    /// The cache's name, by which the proxy finds its leader.
+    package let name: String
     private let identity: String
-    /// The failure of a node may take acknowledged writes with it.
-    package let mayLoseWrites: Bool
 
-    /// - Parameter shards: a restore gives a cache other groups, and a recovery or a change of strategy begins a new era.
-    package init(cluster: ClusterID, shards: [(group: GroupID, era: UInt32)], strategy: Strategy) {
-        let parts = shards.map { "\($0.group.rawValue).\($0.era)" }
-        self.identity = (["\(cluster)"] + parts).joined(separator: "/")
-        self.mayLoseWrites = strategy.fateOfTail == .quarantined
+    /// - Parameters:
+    ///   - founders: of the cluster. `kintsugi recover` keeps the cluster's ID and its groups, but is a new founding.
+    ///   - shards: a restore or a re-creation gives a cache other groups, and `space recover` counts as a recovery.
+    package init(name: String, founders: [MemberID], shards: [(group: GroupID, recoveries: UInt32)]) {
+        let founding = founders.min().map { "\($0.incarnation.high).\($0.incarnation.low)" } ?? ""
+        let parts = shards.map { "\($0.group.rawValue).\($0.recoveries)" }
+        self.name = name
+        self.identity = ([founding] + parts).joined(separator: "/")
     }
 
     init?(reply: [UInt8]) {
         let words = reply.replyText.split(separator: " ")
         guard reply.first == UInt8(ascii: "+"), words.count == 2 else { return nil }
         self.identity = String(words[0])
-        self.mayLoseWrites = words[1] != "durable"
+        self.name = String(words[1])
     }
 
     /// The node sends it as a simple string.
-    package var text: String { "\(self.identity) \(self.mayLoseWrites ? "lossy" : "durable")" }
+    package var text: String { "\(self.identity) \(self.name)" }
 }

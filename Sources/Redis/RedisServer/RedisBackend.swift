@@ -56,6 +56,11 @@ package protocol RedisBackend: AnyObject {
 
     /// What a proxy knows a cache by. Nil if this node does not know the cache.
     func mark(of space: GroupID) -> SpaceMark?
+    /// Changes when the cache is recovered, or may have lost writes that this node's clients have seen.
+    func breaks(of space: GroupID) -> Int
+    /// How far this node's clients may have seen those shards that can lose writes.
+    func losablePositions(in space: GroupID) -> [ShardPosition]
+    func fate(of position: ShardPosition) -> EntryFate
     /// What a proxy needs to know of this node, with all spaces.
     func survey() -> NodeSurvey?
 
@@ -174,5 +179,8 @@ extension RedisBackend {
     package func shards(of space: GroupID) -> ShardMap? { nil }
     package func rollbacks(of space: GroupID) -> Int { 0 }
     package func mark(of space: GroupID) -> SpaceMark? { nil }
+    package func breaks(of space: GroupID) -> Int { 0 }
+    package func losablePositions(in space: GroupID) -> [ShardPosition] { [] }
+    package func fate(of position: ShardPosition) -> EntryFate { .unknown }
     package func survey() -> NodeSurvey? { nil }
 }

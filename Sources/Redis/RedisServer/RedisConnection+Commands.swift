@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import NodeCore
 import Platform
+import RedisProxy
 import Replication
 import Sharding
 
@@ -172,7 +173,9 @@ extension RedisConnection {
         case .cluster: self.cluster(arguments)
         case .shutdown: self.fail("ERR a client does not stop a node: send it SIGTERM, and it hands over what it leads")
         case .replconf: self.copyOptions(arguments)
-        case .sync: self.copyOut()
+        case .sync:
+            self.proxy?.history.leave()
+            self.copyOut()
         case .psync: self.fail(Self.isNoMaster)
         case .kintsugi: self.administer((1..<arguments.count).map { Array(arguments[$0]) })
         default: self.unknown(arguments)

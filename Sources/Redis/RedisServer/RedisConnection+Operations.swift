@@ -238,6 +238,10 @@ extension RedisConnection {
 
     /// What was not asked for, in the protocol that the client speaks. Between replies, never within one.
     func push(_ bytes: [UInt8]) {
+        if self.proxy == nil { self.pushUnframed(bytes) } else { self.send(.push(bytes)) }
+    }
+
+    func pushUnframed(_ bytes: [UInt8]) {
         self.replies.output.writeBytes(bytes)
         self.markDirty()
         if self.replies.output.readableBytes > Self.flushBytes { self.flush() }

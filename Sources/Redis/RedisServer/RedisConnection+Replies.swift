@@ -14,6 +14,7 @@ extension RedisConnection {
             return
         }
         if purpose == .blocking, self.server.goesOnWaiting(self, reply) { return }
+        if self.proxy != nil, !self.tellProgress() { return }
         if case .trial(let script) = purpose, self.passes(trial: script, reply) { return }
         if purpose == .definition, reply.first != 0x2d { return self.spreadDefinitions(then: Array(reply)) }
         if purpose == .attachment { self.proxy?.attached(reply) }
@@ -166,6 +167,7 @@ extension RedisConnection {
         if self.state.replyMode == .off || self.state.replyMode == .skip, self.local.bytes.first != UInt8(ascii: ">") {
             return
         }
+        if self.proxy != nil, self.local.bytes.first == UInt8(ascii: ">") { return self.confirmToProxy(self.local) }
         if self.replies.owed.isEmpty {
             self.local.bytes.withUnsafeBytes {
                 ReplyConversion.append($0, version: self.state.version, to: &self.replies.output)
@@ -196,6 +198,7 @@ extension RedisConnection {
     func endAfterReplies() {
         // Each refusal lets the next request of a pipeline run, which may be postponed in turn.
         while self.giveUpPostponed() {}
+        if self.isListeningForProxy, !self.isClosing { self.tellMessagePositions() }
         if self.proxy?.isProbe == true, !self.isClosing { self.write(ProxyRequest.stoppingNotice) }
         if !self.isClosing { self.closeAfterReplies() }
     }

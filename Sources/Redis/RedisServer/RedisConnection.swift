@@ -107,6 +107,8 @@ final class RedisConnection: ChannelInboundHandler {
     var unconfirmed: SubscriptionBatch?
     /// Those that hold, as Redis counts them: shard channels, and all others.
     var listening = (shard: 0, other: 0)
+    /// What those take in memory.
+    var listeningBytes = 0
     var mixed: [ClientState.Queued] = []
     /// The script whose trial is under way, in canonical form.
     var onTrial: [UInt8] = []
@@ -256,14 +258,15 @@ final class RedisConnection: ChannelInboundHandler {
         self.state.transaction = nil
         self.mixed = []
         self.postponed = nil
+        self.listeningBytes = 0
         self.state.unwatch()
         self.noteHeldBytes()
     }
 
-    /// What it holds of requests that are not whole or not run yet, and of replies that are not sent.
+    /// What it holds of requests that are not whole or not run yet, of replies that are not sent, and of subscriptions.
     func noteHeldBytes() {
         let bytes =
-            self.intake.heldBytes + self.replies.heldBytes + self.state.watchedBytes
+            self.intake.heldBytes + self.replies.heldBytes + self.state.watchedBytes + self.listeningBytes
             + (self.state.transaction?.bytes ?? 0) + (self.postponed?.byteCount ?? 0)
         guard bytes != self.heldBytes else { return }
         self.server.heldBytesChanged(by: bytes - self.heldBytes)

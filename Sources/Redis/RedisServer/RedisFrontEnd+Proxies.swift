@@ -10,10 +10,23 @@ import Sharding
 
 extension RedisFrontEnd {
     func mark(of space: GroupID) -> SpaceMark? {
-        guard let strategy = self.node.strategy(of: space) else { return nil }
-        let shards = self.groups(of: space).map { (group: $0, era: self.node.era(of: $0)) }
-        return SpaceMark(cluster: self.context.directory.identity.cluster, shards: shards, strategy: strategy)
+        guard self.node.strategy(of: space) != nil else { return nil }
+        let shards = self.groups(of: space).map { (group: $0, recoveries: self.node.recoveries(of: $0)) }
+        let founders = self.context.directory.seed.peers.map(\.member)
+        return SpaceMark(name: self.node.name(of: space), founders: founders, shards: shards)
     }
+
+    func breaks(of space: GroupID) -> Int {
+        self.groups(of: space).reduce(0) { $0 + self.node.rollbacks(of: $1) + Int(self.node.recoveries(of: $1)) }
+    }
+
+    func losablePositions(in space: GroupID) -> [ShardPosition] {
+        self.groups(of: space).compactMap { shard in
+            self.node.losablePosition(in: shard).map { ShardPosition(shard: shard, entry: $0) }
+        }
+    }
+
+    func fate(of position: ShardPosition) -> EntryFate { self.node.fate(of: position.entry, in: position.shard) }
 
     /// Describing all spaces takes time, so many proxies share one survey for this long.
     private static let surveyLifetime = TimeAmount.milliseconds(200)
@@ -24,12 +37,15 @@ extension RedisFrontEnd {
         for port in self.context.configuration.ports where port.audience == .clients && port.port > 0 {
             listeners[port.name] = Self.text(host: port.host, port: port.port)
         }
-        let peers = self.node.peers.compactMap { self.node.redisAddress(of: $0.node) }.filter { $0.port > 0 }
+        let peers = self.node.peers.map { peer in
+            let address = self.node.redisAddress(of: peer.node).flatMap { $0.port > 0 ? $0 : nil }
+            return NodeSurvey.Peer(id: Int(peer.node.rawValue), address: address.map(Self.text))
+        }
         let me = Int(self.context.configuration.node)
         let spaces = self.node.admin.knownSpaces.filter { $0.replaces == nil && $0.retired != true }.map {
             NodeSurvey.Space(name: $0.name, kind: $0.kind.text, number: $0.number, isLedHere: $0.leader == me)
         }
-        let survey = NodeSurvey(listeners: listeners, peers: peers.map(Self.text), spaces: spaces)
+        let survey = NodeSurvey(id: me, listeners: listeners, peers: peers, spaces: spaces)
         self.lastSurvey = (survey, .now() + Self.surveyLifetime)
         return survey
     }

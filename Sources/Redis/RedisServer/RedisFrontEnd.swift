@@ -100,6 +100,7 @@ extension RedisFrontEnd: RunningService {
             self.forgetDepartedSubscribers()
             self.catchUpShards()
             self.confirmTrackedSpaces()
+            self.server.superviseProxies()
         case .accountsChanged: self.server.followAccounts()
         case .spacesChanged: self.lastSurvey = nil
         case .spaceOpened(let group):
@@ -109,6 +110,7 @@ extension RedisFrontEnd: RunningService {
         case .spaceDropped(let group):
             self.maps[group] = nil
             self.server.discovery.coverage.forget(group)
+            self.server.messages.forget(group)
             self.server.spaceDropped(group)
         case .stateReplaced(let group, let hasSkipped):
             self.measure(group)
@@ -192,8 +194,8 @@ extension RedisFrontEnd: CoreLoopClients {
         let text: StaticString
         switch outcome {
         case .notice(let group):
-            if let notice = Notice(bytes) { self.server.notice(notice, of: client, in: self.space(of: group)) }
-            return
+            guard let notice = Notice(bytes) else { return }
+            return self.server.notice(notice, of: client, in: self.space(of: group), shard: group)
         case .answered: return self.server.deliver(bytes, to: client)
         case .admitted: return self.server.leftQueue(client, refusal: nil)
         case .refused(let refusal): return self.server.leftQueue(client, refusal: refusal)

@@ -7,6 +7,7 @@ package import NIOCore
 import NIOPosix
 import Node
 package import Platform
+import RedisProxy
 package import Replication
 package import TLS
 import Telemetry
@@ -102,6 +103,8 @@ package final class RedisServer {
     var spaces: [GroupID: SpaceClients] = [:]
     /// The same, by the name under which the node speaks for itself.
     var speakers: [ConnectionID: SpaceClients] = [:]
+    /// For the subscribers of proxies.
+    var messages = MessageHistory()
     /// Those whose request waits until the node serves, in the order in which they asked.
     var postponed: [RedisConnection] = []
     /// Of commands at this node, whatever their space.

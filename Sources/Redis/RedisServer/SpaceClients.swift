@@ -1,4 +1,5 @@
 package import Cache
+import RedisProxy
 package import Replication
 import Sharding
 
@@ -44,8 +45,14 @@ extension RedisServer {
     var waitingCount: Int { self.spaces.values.reduce(0) { $0 + $1.waiting.clients.count } }
 
     /// What an entry of a space's log means for this node's clients, or a command of `client` alone.
-    package func notice(_ notice: Notice, of client: ConnectionID, in space: GroupID) {
+    ///
+    /// - Parameter shard: the group whose log has the entry, if the space has several.
+    package func notice(_ notice: Notice, of client: ConnectionID, in space: GroupID, shard: GroupID? = nil) {
         switch notice {
+        case .numberedMessage(let number, let kind, let channel, let text):
+            let message = MessageHistory.Message(kind, channel: channel, text: text)
+            self.hear(message, at: MessagePosition(shard: shard ?? space, count: number), in: space)
+        case .messageCount(let count): self.hear(MessagePosition(shard: shard ?? space, count: count), in: space)
         case .slow(let microseconds, let words):
             guard let connection = self.connections[client] else { return }
             self.slowLog.add(.words(words), microseconds: microseconds, of: connection)
@@ -66,7 +73,7 @@ extension RedisServer {
             self.publish(.channel, channel, isByKey ? event : key.key, to: clients) { connection in
                 connection.port != .cluster || self.isMaster(of: key.key, in: clients.space)
             }
-        case .slow, .invalidated, .scriptRead: break
+        case .slow, .invalidated, .scriptRead, .numberedMessage, .messageCount: break
         case .settled(let command): clients.waiting.settle(client, command)
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
@@ -149,7 +156,7 @@ extension RedisServer {
 }
 
 extension Subscription {
-    fileprivate var mayHearKeyspaceEvents: Bool {
+    var mayHearKeyspaceEvents: Bool {
         guard self.kind == .pattern else { return self.kind == .channel && self.name.starts(with: "__key".utf8) }
         return zip(self.name.prefix { !"*?[\\".utf8.contains($0) }, "__key".utf8).allSatisfy { $0 == $1 }
     }

@@ -2,6 +2,7 @@ import Cache
 import DequeModule
 import Logging
 import NodeCore
+import RedisProxy
 import Replication
 
 struct Subscription: Hashable, Comparable {
@@ -11,6 +12,30 @@ struct Subscription: Hashable, Comparable {
 
     static func < (one: Subscription, other: Subscription) -> Bool {
         one.name.lexicographicallyPrecedes(other.name)
+    }
+
+    /// What it takes in the node's tables and in the cache's state.
+    var heldBytes: Int { self.name.count + 256 }
+
+    static func pattern(_ pattern: [UInt8], matches channel: [UInt8]) -> Bool {
+        pattern.withUnsafeBytes { pattern in channel.withUnsafeBytes { globMatches(pattern, $0) } }
+    }
+}
+
+extension ReplyBuffer {
+    mutating func message(_ text: [UInt8], on channel: [UInt8], of kind: ChannelKind) {
+        self.push(3)
+        if kind == .shard { self.bulk("smessage") } else { self.bulk("message") }
+        self.bulk(channel)
+        self.bulk(text)
+    }
+
+    mutating func message(_ text: [UInt8], on channel: [UInt8], matching pattern: [UInt8]) {
+        self.push(4)
+        self.bulk("pmessage")
+        self.bulk(pattern)
+        self.bulk(channel)
+        self.bulk(text)
     }
 }
 
@@ -30,6 +55,8 @@ struct Subscribers {
     var unsaid: Set<Subscription> = []
     /// What is on its way to them, and for whom.
     var saying: Deque<(subscriptions: [Subscription], connection: ConnectionID?)> = []
+    /// A proxy has subscribed at this node, so the space is asked to number its messages.
+    var includeProxies = false
 
     mutating func add(_ id: ConnectionID, to subscription: Subscription) {
         if subscription.kind == .pattern { self.patterns.insert(subscription) }
@@ -86,6 +113,7 @@ extension RedisServer {
         batch.plan(in: clients.space, after: connection.subscriptions)
         connection.subscriptions.formUnion(batch.added)
         connection.unconfirmed = batch
+        if connection.proxy != nil { clients.subscribers.includeProxies = true }
         clients.subscribers.want(batch, sign: 1)
 
         // The commands leave in one turn, and so share an entry. This loop counts as one of them, because a reply may come
@@ -124,7 +152,8 @@ extension RedisServer {
         guard let backend = self.backend, backend.hasServed else { return .busy }
         let said = clients.subscribers.nextToSay
         let command = CommandCoding.subscriptions(
-            of: backend.listener, said.map { ($0.kind, $0.name, clients.subscribers.wanted[$0, default: 0]) })
+            of: backend.listener, said.map { ($0.kind, $0.name, clients.subscribers.wanted[$0, default: 0]) },
+            isForProxy: clients.subscribers.includeProxies)
         clients.subscribers.unsaid.subtract(said)
         clients.subscribers.saying.append((said, connection))
         // The speaker serves many connections, so it cannot wait in the queue.
@@ -174,10 +203,10 @@ extension RedisServer {
                 let listens = clients.subscribers.listens(connection.id, to: subscription)
                 if change.begins, !listens {
                     clients.subscribers.add(connection.id, to: subscription)
-                    connection.countListening(change.kind, 1)
+                    connection.countListening(subscription, 1)
                 } else if !change.begins, listens {
                     clients.subscribers.remove(connection.id, from: subscription)
-                    connection.countListening(change.kind, -1)
+                    connection.countListening(subscription, -1)
                 }
                 reply.push(3)
                 reply.bulk(change.verb)
@@ -203,6 +232,7 @@ extension RedisServer {
         let ended = connection.subscriptions
         connection.subscriptions = []
         connection.listening = (0, 0)
+        connection.listeningBytes = 0
         for subscription in ended {
             guard let clients = self.spaces[subscription.space] else { continue }
             clients.subscribers.remove(connection.id, from: subscription)
@@ -213,38 +243,43 @@ extension RedisServer {
 
     // MARK: Messages
 
+    /// - Parameter position: of a message that has a number. A proxy gets that in one frame with all of its client's pushes.
     func publish(
+        _ kind: ChannelKind, _ channel: [UInt8], _ message: [UInt8], at position: MessagePosition? = nil,
+        to clients: SpaceClients, where hears: (RedisConnection) -> Bool = { _ in true }
+    ) {
+        var gathered: [ConnectionID: [UInt8]] = [:]
+        self.forEachPush(kind, channel, message, to: clients) { connection, push in
+            guard hears(connection) else { return }
+            guard position != nil, connection.proxy != nil else { return connection.push(push) }
+            guard gathered[connection.id, default: []].count <= Subscribers.maxUnsentBytes else {
+                gathered[connection.id] = nil
+                return connection.cutOff()
+            }
+            gathered[connection.id, default: []] += push
+        }
+        guard let position else { return }
+        for (id, pushes) in gathered { self.connections[id]?.send(.messages(pushes, through: position)) }
+    }
+
+    private func forEachPush(
         _ kind: ChannelKind, _ channel: [UInt8], _ message: [UInt8], to clients: SpaceClients,
-        where hears: (RedisConnection) -> Bool = { _ in true }
+        _ send: (RedisConnection, [UInt8]) -> Void
     ) {
         let subscribers = clients.subscribers
         if let listeners = subscribers.listeners[Subscription(space: clients.space, kind: kind, name: channel)] {
-            self.send(to: listeners, where: hears) { reply in
-                reply.push(3)
-                if kind == .shard { reply.bulk("smessage") } else { reply.bulk("message") }
-                reply.bulk(channel)
-                reply.bulk(message)
-            }
+            self.send(to: listeners, by: send) { $0.message(message, on: channel, of: kind) }
         }
         guard kind == .channel else { return }
-        for pattern in subscribers.patterns {
-            let isMatch = pattern.name.withUnsafeBytes { pattern in
-                channel.withUnsafeBytes { globMatches(pattern, $0) }
-            }
-            guard isMatch, let listeners = subscribers.listeners[pattern] else { continue }
-            self.send(to: listeners, where: hears) { reply in
-                reply.push(4)
-                reply.bulk("pmessage")
-                reply.bulk(pattern.name)
-                reply.bulk(channel)
-                reply.bulk(message)
-            }
+        for pattern in subscribers.patterns where Subscription.pattern(pattern.name, matches: channel) {
+            guard let listeners = subscribers.listeners[pattern] else { continue }
+            self.send(to: listeners, by: send) { $0.message(message, on: channel, matching: pattern.name) }
         }
     }
 
     /// The same bytes to all that speak the same protocol.
     private func send(
-        to listeners: [ConnectionID], where hears: (RedisConnection) -> Bool, _ body: (inout ReplyBuffer) -> Void
+        to listeners: [ConnectionID], by send: (RedisConnection, [UInt8]) -> Void, _ body: (inout ReplyBuffer) -> Void
     ) {
         var reply = ReplyBuffer()
         body(&reply)
@@ -252,8 +287,8 @@ extension RedisServer {
         var older = newer
         older[0] = 0x2a
         for id in listeners {
-            guard let connection = self.connections[id], hears(connection) else { continue }
-            connection.push(connection.state.version == 2 ? older : newer)
+            guard let connection = self.connections[id] else { continue }
+            send(connection, connection.state.version == 2 ? older : newer)
         }
     }
 }
@@ -324,14 +359,16 @@ extension RedisConnection {
     /// Libraries that resubscribe by themselves may ignore the error. So a connection that has no other use is closed,
     /// which makes them try again.
     fileprivate func fail(_ change: SubscriptionChange, with error: [UInt8]) {
+        if self.leaveToProxy() { return }
         self.answer { $0.error(error) }
         if change.begins, self.subscriptions.isEmpty, self.usedSpace != self.space { self.closeAfterReplies() }
     }
 
     func subscriptionCount(_ kind: ChannelKind) -> Int { self.subscriptions.count { $0.kind == kind } }
 
-    func countListening(_ kind: ChannelKind, _ change: Int) {
-        if kind == .shard { self.listening.shard += change } else { self.listening.other += change }
+    func countListening(_ subscription: Subscription, _ change: Int) {
+        if subscription.kind == .shard { self.listening.shard += change } else { self.listening.other += change }
+        self.listeningBytes += change * subscription.heldBytes
     }
 
     /// It does not read its messages.

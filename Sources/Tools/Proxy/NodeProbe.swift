@@ -3,13 +3,14 @@ import ByteText
 import Client
 import DequeModule
 import NIOCore
+import ProxyRouting
 import RedisProxy
 import Replication
 
-/// Asks one node again and again whether it serves. A node that stops, or is cut off, closes this connection.
+/// Asks one node again and again whether it serves. A node that stops says so, and closes this connection.
 final class NodeProbe: NodeLinkDelegate {
     private enum Question {
-        case greeting, login, health, survey
+        case greeting, login, health, survey, authority
     }
 
     private static let interval = Nanoseconds.milliseconds(80)
@@ -18,10 +19,15 @@ final class NodeProbe: NodeLinkDelegate {
     private static let pauseAfterRefusal = Nanoseconds.seconds(5)
     /// After so long without a reply, the connection itself may be dead.
     private static let patience = Nanoseconds.seconds(3)
+    private static let requestForAuthority = (["KINTSUGI"] + AdminRequest.authority(.show).words).map { Array($0.utf8) }
 
     let node: HostPort
-    /// The other nodes, as this one lists them while it answers.
-    private(set) var peers: [HostPort] = []
+    /// The cluster's nodes, as this one lists them while it answers.
+    private(set) var listing: NodeRoll<HostPort>.Listing?
+    /// The cluster's own certificate authority in PEM form, as the node names it while it answers.
+    private(set) var authority: String?
+    /// A survey has come that the watch has yet to hear of.
+    private var hasNews = false
     /// The node's own ports, as it has listed them last.
     private var listeners: [ProxyService: HostPort] = [:]
     /// The names of the spaces that it leads, while it answers.
@@ -58,6 +64,7 @@ final class NodeProbe: NodeLinkDelegate {
         if now >= self.nextSurveyAt {
             self.nextSurveyAt = now + Self.surveyInterval
             self.ask(.survey, ProxyRequest.survey.words)
+            if self.watch.access.tls != nil { self.ask(.authority, Self.requestForAuthority) }
         }
         self.ask(.health, ProxyRequest.health.words)
         self.link?.flush()
@@ -67,6 +74,9 @@ final class NodeProbe: NodeLinkDelegate {
         self.link.take()?.close()
         self.scanner = ReplyScanner()
         self.questions = []
+        self.listing = nil
+        self.authority = nil
+        self.ledSpaces = []
     }
 
     private func ask(_ question: Question, _ words: RequestWords) {
@@ -76,20 +86,22 @@ final class NodeProbe: NodeLinkDelegate {
 
     private func fail(isAlive: Bool) {
         self.stop()
-        self.peers = []
-        self.ledSpaces = []
         self.watch.noteFailure(of: self.node, isAlive: isAlive)
     }
 
     private func take(_ reply: [UInt8], to question: Question) {
-        guard !reply.isError else {
+        // A node whose certificate is the operator's knows no authority.
+        guard !reply.isError || question == .authority else {
             return self.refused(question == .greeting ? RedisSession.explain(refusedGreeting: reply) : reply.replyText)
         }
         switch question {
         case .greeting, .login: break
+        case .authority: self.authority = AdminJSON.decode(AuthorityInfo.self, from: reply.bulkText)?.certificate
+        case .health where reply == ProxyRequest.cutOffNotice: self.watch.noteFailure(of: self.node, isAlive: true)
         case .health:
             self.lastRefusal = nil
             self.watch.noteServing(self.node)
+            if exchange(&self.hasNews, with: false) { self.watch.followSurveys() }
         case .survey:
             guard let survey = AdminJSON.decode(NodeSurvey.self, from: reply.bulkText) else {
                 return self.refused("the proxy does not understand its survey")
@@ -99,20 +111,31 @@ final class NodeProbe: NodeLinkDelegate {
     }
 
     private func follow(_ survey: NodeSurvey) {
-        self.peers = survey.peers.compactMap { HostPort($0) }.filter { !$0.isWildcard }
+        let peers = survey.peers.map { peer in
+            let address = peer.address.flatMap { HostPort($0) }
+            return (id: peer.id, address: address?.isWildcard == true ? nil : address.flatMap(self.reachable))
+        }
+        self.listing = NodeRoll<HostPort>.Listing(by: self.node, id: survey.id, peers: peers)
         self.ledSpaces = Set(survey.spaces.filter(\.isLedHere).map(\.name))
         for service in ProxyService.allCases {
             self.listeners[service] = survey.listeners[service.rawValue].flatMap(self.address(ofListener:))
         }
-        self.watch.followNodes()
+        self.hasNews = true
     }
 
     private func address(ofListener text: String) -> HostPort? {
         guard var address = HostPort(text) else { return nil }
-        // Another machine's loopback address would lead to whatever listens on this machine.
-        if address.isLoopback, !self.node.isLoopback { return nil }
-        if address.isWildcard || address.host == "*" { address.host = self.node.host }
-        return address
+        if address.isWildcard { address.host = self.node.host }
+        return self.reachable(address)
+    }
+
+    /// Another machine's loopback address would lead to whatever listens on this machine.
+    private func reachable(_ address: HostPort) -> HostPort? {
+        guard address.isLoopback else { return address }
+        guard self.node.isLoopback else { return nil }
+        var local = address
+        if address.host == "*" { local.host = self.node.host }
+        return local
     }
 
     private func takeStoppingNotice() {
@@ -142,6 +165,11 @@ final class NodeProbe: NodeLinkDelegate {
         }
     }
 
-    func linkEnded(wasConnected: Bool) { self.fail(isAlive: wasConnected) }
+    func linkEnded(wasConnected: Bool) {
+        guard wasConnected else { return self.fail(isAlive: false) }
+        self.stop()
+        self.watch.noteEnd(of: self.node)
+    }
+
     func linkHasRoom() {}
 }

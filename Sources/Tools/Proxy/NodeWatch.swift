@@ -1,3 +1,4 @@
+import ByteText
 import Client
 import NIOCore
 import Platform
@@ -11,15 +12,15 @@ extension Instant {
 
 /// Watches all nodes, with one connection to each, and learns of further nodes from them. `NodeChoice` decides.
 final class NodeWatch {
-    /// More than any cluster has.
-    private static let maxNodes = 256
-
     let loop: any EventLoop
     private let log: (String) -> Void
     private(set) var access: ClusterAccess
     private(set) var choice: NodeChoice<HostPort>
     private(set) var changeCount = 0
     private var probes: [NodeProbe] = []
+    private var memory: ProxyMemory
+    /// What the state file has, or would have if it could be written.
+    private var saved: ProxyMemory
     /// The node that the log has named last.
     private var announced: HostPort?
 
@@ -27,12 +28,22 @@ final class NodeWatch {
         self.loop = loop
         self.log = log
         self.access = access
-        self.choice = NodeChoice(access.nodes)
+        self.memory = ProxyMemory(of: access.file, at: access.statePath) ?? ProxyMemory(of: access.file)
+        self.saved = self.memory
+        self.choice = NodeChoice(self.memory.nodes.map(\.address))
+        self.followAuthority()
         self.followNodes()
     }
 
+    /// The file's nodes are tried again, even those that the cluster has removed.
     func replaceAccess(by access: ClusterAccess) {
         self.access = access
+        let fresh = ProxyMemory(of: access.file)
+        if fresh.source != self.memory.source { self.memory = fresh }
+        var roll = NodeRoll(self.memory.nodes)
+        roll.include(access.nodes)
+        self.memory.nodes = roll.entries
+        self.followAuthority()
         self.followNodes()
     }
 
@@ -82,14 +93,52 @@ final class NodeWatch {
         self.announceChange()
     }
 
+    func noteEnd(of node: HostPort) {
+        self.choice.noteEnd(of: node)
+        self.announceChange()
+    }
+
     func noteRefusal(by node: HostPort, _ reason: String) { self.log("\(node.text) refuses the proxy: \(reason)") }
 
-    /// The nodes of the file always stay. Another one stays while any node that answers lists it.
-    func followNodes() {
-        var nodes: [HostPort] = []
-        for node in self.access.nodes + self.probes.flatMap(\.peers) where !nodes.contains(node) {
-            if nodes.count < Self.maxNodes { nodes.append(node) }
+    /// Only nodes that serve are believed, because one that is cut off may know an old cluster.
+    func followSurveys() {
+        let serving = self.probes.filter { self.choice.isWell($0.node) }
+        var roll = NodeRoll(self.memory.nodes)
+        roll.follow(serving.compactMap(\.listing), keeping: self.access.nodes)
+        self.memory.nodes = roll.entries
+        self.followNodes()
+
+        // During a rotation, some nodes name the old authority and some the new.
+        let named = Set(serving.compactMap(\.authority)).sorted().flatMap(\.lines).joined(separator: "\n")
+        if !named.isEmpty, named != self.memory.authority {
+            self.memory.authority = named
+            self.followAuthority()
         }
+
+        let mainSpace = ProxyService.allCases.compactMap { self.access.file.spaces[$0] }.first
+        if let leader = mainSpace.flatMap(self.leader(of:)) { self.choice.prefer(leader) }
+        self.announceChange()
+        self.save()
+    }
+
+    // MARK: What the proxy has learned
+
+    private func followAuthority() {
+        guard let authority = self.memory.authority else { return }
+        do { try self.access.trust(learned: authority) } catch {
+            self.log("cannot use the cluster's certificate authority: \(error)")
+        }
+    }
+
+    private func save() {
+        guard exchange(&self.saved, with: self.memory) != self.memory else { return }
+        do { try self.memory.write(to: self.access.statePath) } catch {
+            self.log("cannot write \(self.access.statePath), so a restart forgets what was learned: \(error.reason)")
+        }
+    }
+
+    private func followNodes() {
+        let nodes = self.memory.nodes.map(\.address)
         for probe in self.probes where !nodes.contains(probe.node) { probe.stop() }
         self.probes = nodes.map { node in self.probes.first { $0.node == node } ?? NodeProbe(of: node, for: self) }
         self.choice.replaceNodes(by: nodes)

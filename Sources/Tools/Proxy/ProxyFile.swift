@@ -130,12 +130,7 @@ package struct ProxyFile: Sendable {
 
     /// With mode 600.
     package func write(to path: String) throws(Unusable) {
-        // A leftover of another mode would keep it.
-        unlink(path + ".new")
-        let directory = path.cut(atLast: "/").map { $0.before + "/" } ?? "."
-        do { try Files.replace(path, with: Array(self.text.utf8), directory: directory) } catch {
-            throw Unusable(reason: error.reason)
-        }
+        do { try Files.replacePrivately(path, with: self.text) } catch { throw Unusable(reason: error.reason) }
     }
 
     fileprivate init(at path: String) throws(Unusable) {
@@ -152,18 +147,34 @@ package struct ProxyFile: Sendable {
 /// How the proxy reaches its cluster.
 package struct ClusterAccess: Sendable {
     package let file: ProxyFile
-    let tls: ClientTLS?
+    /// Where the `ProxyMemory` is kept.
+    let statePath: String
+    private(set) var tls: ClientTLS?
 
     var nodes: [HostPort] { self.file.nodes }
-    var login: ProxyLogin { self.file.login }
+    var login: ProxyLogin {
+        ProxyLogin(user: self.file.login.user, password: self.file.login.password, cache: self.file.spaces[.redis])
+    }
 
-    package init(fileAt path: String) throws(ProxyFile.Unusable) {
+    package init(fileAt path: String, statePath: String) throws(ProxyFile.Unusable) {
         let file = try ProxyFile(at: path)
         self.file = file
+        self.statePath = statePath
         do {
             // OpenSSL passes over the lines before the certificates.
             let context = file.authority == nil ? nil : try TLSContext.client(trusting: [path])
             self.tls = context.map { ClientTLS(context: $0, checksHost: file.checksHosts, authority: path) }
         } catch { throw ProxyFile.Unusable(reason: "\(error)") }
+    }
+
+    /// The authorities that the nodes name replace the file's, whose key may have leaked. But a file with several keeps them,
+    /// because some nodes may have the operator's own certificates.
+    mutating func trust(learned authority: String) throws(TLSFailure) {
+        guard let tls else { return }
+        let given = Certificate.all(inPEM: self.file.authority ?? "")
+        let learned = Certificate.all(inPEM: authority)
+        guard !learned.isEmpty else { return }
+        let context = try TLSContext.client(trustingCertificates: given.count > 1 ? given + learned : learned)
+        self.tls = ClientTLS(context: context, checksHost: tls.checksHost, authority: tls.authority)
     }
 }

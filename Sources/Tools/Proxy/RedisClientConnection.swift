@@ -22,6 +22,7 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
     private var output = ByteBuffer()
     private var link: NodeLink?
     private var lastNode: HostPort?
+    private var trail = RequestTrail<HostPort>()
     /// No more is read, but `input` may still have requests.
     private var isInputEnded = false
     private var isReading = true
@@ -49,8 +50,22 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
             link.close()
             self.linkEnded(wasConnected: true)
         }
+        if let link { self.session.noteBetterNode(exists: self.hasBetterNode(than: link.node), now: now) }
+        self.judgeResending()
         self.session.tick(now: now)
         self.carryOut()
+    }
+
+    private func hasBetterNode(than node: HostPort) -> Bool {
+        let nodes = self.proxy.nodes
+        let leader = self.session.cacheName.flatMap(nodes.leader(of:))
+        return nodes.choice.isStopping(node) || leader != nil && leader != node
+    }
+
+    private func judgeResending() {
+        let verdict = self.trail.verdict(firstAwaited: self.session.firstAwaited, by: self.proxy.nodes.choice)
+        self.session.mayResend = verdict == .allowed
+        if verdict == .forbidden { self.session.giveUpHarmfulRequests() }
     }
 
     func replaceLogin(by login: ProxyLogin) {
@@ -103,6 +118,9 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
 
     func linkEnded(wasConnected: Bool) {
         self.link = nil
+        let suspect = self.session.lastSuspectRequest(now: .current)
+        self.trail.noteEnd(carrying: suspect, by: self.proxy.nodes.choice)
+        self.judgeResending()
         self.session.linkEnded(now: .current)
         self.proceed()
     }
@@ -179,7 +197,9 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
 
     private func openLink() {
         let nodes = self.proxy.nodes
-        let node = nodes.choice.node(after: self.lastNode)
+        let leader = self.session.cacheName.flatMap(nodes.leader(of:))
+        let node = nodes.choice.node(after: self.lastNode, preferring: leader)
+        self.trail.noteLink(to: node, by: nodes.choice)
         if self.lastNode != nil { self.proxy.noteMove() }
         self.lastNode = node
         self.link = NodeLink(to: Destination(node: node, address: node), of: nodes, delegate: self)

@@ -15,14 +15,26 @@ package struct NodeChoice<Node: Equatable> {
         var hasFailed = false
         /// It has announced a planned stop, and has not served since.
         var isStopping = false
+        var deaths = 0
+        var signs = 0
 
         var isSuspected: Bool { self.hasFailed || self.silence > Limits.patience(afterGap: self.longestGap) }
         var isWell: Bool { self.hasServed && !self.isSuspected }
     }
 
+    /// What a `RequestTrail` needs to know of a node.
+    struct Vitals {
+        /// How often its connection has ended without notice while it served.
+        let deaths: Int
+        /// How often it has shown that it is alive.
+        let signs: Int
+        /// It has stopped as planned, or has been silent for long.
+        let isAbsent: Bool
+    }
+
     private var watches: [Watch]
     private var lastTick: Instant?
-    /// The node for new links. It stays until it is suspected and another is well.
+    /// The node for new links. It stays until it is suspected and another is well, or another is preferred.
     package private(set) var current: Node
 
     /// - Precondition: there is at least one node.
@@ -55,6 +67,7 @@ package struct NodeChoice<Node: Equatable> {
             let faded = watch.longestGap - watch.longestGap / 32
             watch.longestGap = watch.hasFailed ? faded : max(faded, min(watch.silence, Limits.longestPatience))
             watch.silence = 0
+            watch.signs += 1
             watch.hasServed = true
             watch.hasFailed = false
             watch.isStopping = false
@@ -65,7 +78,27 @@ package struct NodeChoice<Node: Equatable> {
     package mutating func noteFailure(of node: Node, isAlive: Bool) {
         self.change(node) { watch in
             watch.hasFailed = true
-            if isAlive { watch.silence = 0 }
+            guard isAlive else { return }
+            watch.silence = 0
+            watch.signs += 1
+        }
+    }
+
+    /// Its connection has ended without notice, as when its process is killed or crashes.
+    package mutating func noteEnd(of node: Node) {
+        self.change(node) { watch in
+            if watch.hasServed, !watch.hasFailed { watch.deaths += 1 }
+            watch.hasFailed = true
+            watch.silence = 0
+        }
+    }
+
+    /// Makes it the current node, if it is well.
+    package mutating func prefer(_ node: Node) { if self.isWell(node) { self.current = node } }
+
+    func vitals(of node: Node) -> Vitals? {
+        self.watch(of: node).map {
+            Vitals(deaths: $0.deaths, signs: $0.signs, isAbsent: $0.isStopping || $0.silence > Limits.longestSilence)
         }
     }
 
@@ -94,7 +127,9 @@ package struct NodeChoice<Node: Equatable> {
     }
 
     /// The node for the next link of a client that any node can serve.
-    package func node(after last: Node?) -> Node { self.node(after: last) { _ in true } ?? self.current }
+    package func node(after last: Node?, preferring leader: Node? = nil) -> Node {
+        self.node(after: last, preferring: leader) { _ in true } ?? self.current
+    }
 
     /// All nodes, ending with `last`. Without that, they begin with the current one.
     private func nodesInTurn(after last: Node?) -> [Node] {

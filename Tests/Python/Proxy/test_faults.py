@@ -4,19 +4,17 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
 from random import Random
 from typing import Any
 
 import pytest
-import redis
 
 from harness.nodes import NODES, TIMEOUT, Cluster, eventually
-from harness.proxy import Proxy
+from harness.proxy import Proxy, strike
 from harness.sickness import stopped
 from harness.testing import space
 
-# A worker that has this job stops.
+# A worker that has this job stops, and so does the subscriber at this message.
 LAST_JOB = b"last"
 
 
@@ -29,8 +27,10 @@ class Application:
         self._stop = threading.Event()
         self._rounds: dict[str, int] = {}
         self._done: list[bytes] = []
-        # For each connection of the subscriber.
-        self._heard: list[list[int]] = []
+        self._heard: list[int] = []
+        self._subscriber = self._client()
+        self._subscriber.connection.send_command("SUBSCRIBE", "news")
+        self._subscriber.connection.read_response(push_request=True)
         self._pool = ThreadPoolExecutor(10)
         steps = [self._increment, self._pipeline, self._transaction, self._script, self._push, self._publish]
         self._senders = [self._pool.submit(self._repeat, step) for step in steps]
@@ -74,21 +74,14 @@ class Application:
             self._done.append(job)
 
     def _hear(self) -> None:
-        """Subscribes again when it is disconnected."""
-        while not self._stop.is_set():
-            messages: list[int] = []
-            self._heard.append(messages)
-            with suppress(redis.ConnectionError), self._client().pubsub(ignore_subscribe_messages=True) as channel:
-                channel.subscribe("news")
-                while not self._stop.is_set():
-                    if message := channel.get_message(timeout=0.1):
-                        messages.append(int(message["data"]))
+        while (message := self._subscriber.connection.read_response(push_request=True)[2]) != LAST_JOB:
+            self._heard.append(int(message))
 
     def _progress(self) -> list[int]:
         for part in self._senders + self._receivers:
             if part.done():
                 part.result()
-        return [len(self._done), sum(map(len, self._heard)), *self._rounds.values()]
+        return [len(self._done), len(self._heard), *self._rounds.values()]
 
     def await_progress(self) -> None:
         """Returns when every part has done something more."""
@@ -104,29 +97,15 @@ class Application:
         for part in self._senders:
             part.result(TIMEOUT)
         self._client().lpush("jobs", LAST_JOB, LAST_JOB)
+        self._client().publish("news", LAST_JOB)
         for part in self._receivers:
             part.result(TIMEOUT)
         assert sorted(map(int, self._done)) == list(range(1, self._rounds["_push"] + 1))
-        for messages in filter(None, self._heard):
-            assert messages == list(range(messages[0], messages[-1] + 1))
+        assert self._heard == list(range(1, self._rounds["_publish"] + 1))
 
 
 def used_node(cluster: Cluster, proxy: Proxy) -> int:
     return next(node for node in NODES if cluster.port(node, "redis") == proxy.node_port)
-
-
-def strike(cluster: Cluster, fault: str, node: int, meanwhile: Callable[[], None]) -> None:
-    if fault == "freeze":
-        with stopped(cluster.pid(node)):
-            meanwhile()
-        eventually("the node to be up", cluster.is_up)
-        return
-    if fault == "kill":
-        cluster.kill(node)
-    else:
-        cluster.stop(node)
-    meanwhile()
-    cluster.start(node)
 
 
 def survive(cluster: Cluster, proxy: Proxy, database: int, faults: list[str], choose: Callable[[], int]) -> None:
@@ -162,7 +141,7 @@ def test_an_application_survives_many_faults(
 def test_a_connection_keeps_its_state_and_a_watch_stays_safe(cluster: Cluster, proxy: Proxy) -> None:
     def ask(client: Any, *words: str) -> Any:
         client.connection.send_command(*words)
-        return client.connection.read_response()
+        return client.connection.read_response(push_request=True)
 
     plain, watching = (proxy.client(db=2, protocol=3, client_name="shop") for _ in range(2))
     ask(watching, "WATCH", "watched")
@@ -189,17 +168,6 @@ def test_a_write_in_a_frozen_nodes_socket_does_not_run_again_when_it_wakes(clust
         assert client.incr("counter") == 2
     eventually("the node to be up", cluster.is_up)
     assert client.incr("counter") == 3
-
-
-def test_a_client_of_a_cache_that_may_lose_writes_is_closed(cluster: Cluster, proxy: Proxy) -> None:
-    client = proxy.client(db=space(cluster, "create lossy --strategy primary-backup")["number"])
-    assert client.incr("counter") == 1
-
-    def go_on() -> None:
-        with pytest.raises(redis.RedisError):
-            client.incr("counter")
-
-    strike(cluster, "kill", used_node(cluster, proxy), go_on)
 
 
 def test_a_blocking_pop_times_out(proxy: Proxy) -> None:

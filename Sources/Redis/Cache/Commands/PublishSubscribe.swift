@@ -45,6 +45,10 @@ package struct Listener: Equatable, Sendable {
 package enum Notice: Sendable {
     /// `channel` is the pattern's text where a pattern is listened to, too: who listens is the node's to know.
     case message(ChannelKind, channel: [UInt8], message: [UInt8])
+    /// Takes the place of `message` once a proxy has subscribed. The numbers begin with 1, and have no gaps.
+    case numberedMessage(UInt64, ChannelKind, channel: [UInt8], message: [UInt8])
+    /// So many messages have a number. It comes when a proxy subscribes.
+    case messageCount(UInt64)
     /// Of a key in one of the space's databases, with Redis's word for what became of it. For who listens to the key, or to the
     /// word: only the node knows by what number its clients select the database, which is in the channel's name.
     case changed(isByKey: Bool, key: DatabaseKey, event: [UInt8])
@@ -105,7 +109,12 @@ extension CacheMachine {
     ) -> Int64 {
         // Messages stay in memory until the script ends. At this price they cannot pass 300 MB.
         self.chargeScript(16 * (channel.count + message.count))
-        if self.notifies { self.notices.append(.message(kind, channel: Array(channel), message: Array(message))) }
+        let number = self.takeMessageNumber()
+        if self.notifies, let number {
+            self.notices.append(.numberedMessage(number, kind, channel: Array(channel), message: Array(message)))
+        } else if self.notifies {
+            self.notices.append(.message(kind, channel: Array(channel), message: Array(message)))
+        }
         var count = self.listenerCount(kind, channel)
         if kind == .channel {
             for pattern in self.patterns {
@@ -118,9 +127,11 @@ extension CacheMachine {
     }
 
     /// A node says how many of its clients listen to some channels: u32 node, u64 run; then for each u32 clients, u8 kind, name.
-    /// The run alone: none of its clients listen any more.
+    /// The run alone: none of its clients listen any more. One more byte after the run says that some of them are a proxy's.
     func noteListeners(_ reply: inout ReplyBuffer) {
-        guard self.arguments[0].count == 12 else { return reply.error("ERR malformed command") }
+        let isForProxy = self.arguments[0].count == 13 && !self.isBeforeVersion10
+        guard self.arguments[0].count == 12 || isForProxy else { return reply.error("ERR malformed command") }
+        if isForProxy { self.beginNumberingMessages() }
         let listener = Listener(self.arguments[0], at: 0)
         if self.arguments.count == 1 { self.forgetListeners { $0 == listener } }
         for change in self.arguments.dropFirst() {
@@ -267,7 +278,8 @@ extension CacheMachine {
 extension Notice {
     /// As it passes through the engine: u8 what it is; then u8 kind, u32 length of the channel, channel, message; or u32 node,
     /// u64 run; or u8 database, key; or u8 whether it is by key, u8 database, u32 length of the key, key, event; or
-    /// u64 microseconds, and for each word u32 length and its bytes; or a command; or keys, as such words; or a `LineNotice`.
+    /// u64 microseconds, and for each word u32 length and its bytes; or a command; or keys, as such words; or a `LineNotice`; or
+    /// a u64 number or count, which a message's notice may follow.
     var encoded: [UInt8] {
         var out: [UInt8] = []
         switch self {
@@ -300,6 +312,13 @@ extension Notice {
         case .scriptRead(let keys): out = [9] + Self.encode(keys)
         case .overflowed: out = [10]
         case .line(let notice): out = [11] + notice.encoded
+        case .numberedMessage(let number, let kind, let channel, let message):
+            out = [12]
+            CommandCoding.put(number, into: &out)
+            out += Notice.message(kind, channel: channel, message: message).encoded
+        case .messageCount(let count):
+            out = [13]
+            CommandCoding.put(count, into: &out)
         }
         return out
     }
@@ -356,6 +375,17 @@ extension Notice {
         case 11:
             guard let notice = LineNotice(UnsafeRawBufferPointer(rebasing: bytes[1...])) else { return nil }
             self = .line(notice)
+        case 12:
+            guard bytes.count > 9, bytes[9] == 0,
+                case .message(let kind, let channel, let message)? = Notice(
+                    UnsafeRawBufferPointer(rebasing: bytes[9...]))
+            else { return nil }
+            let number = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
+            guard number > 0 else { return nil }
+            self = .numberedMessage(number, kind, channel: channel, message: message)
+        case 13:
+            guard bytes.count == 9 else { return nil }
+            self = .messageCount(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
         default: return nil
         }
     }
@@ -401,12 +431,16 @@ private struct ListenerCounts {
 
 extension CommandCoding {
     /// What a node says of its clients' subscriptions; nothing: that it has none.
+    ///
+    /// - Parameter isForProxy: some of the clients are a proxy's, so the cache is to number its messages.
     package static func subscriptions(
-        of listener: Listener, _ changes: [(kind: ChannelKind, name: [UInt8], count: Int)]
+        of listener: Listener, _ changes: [(kind: ChannelKind, name: [UInt8], count: Int)],
+        isForProxy: Bool = false
     ) -> [UInt8] {
         var arguments: [[UInt8]] = [[]]
         self.put(listener.node, into: &arguments[0])
         self.put(listener.run, into: &arguments[0])
+        if isForProxy { arguments[0].append(1) }
         for change in changes {
             var argument: [UInt8] = []
             self.put(UInt32(change.count), into: &argument)

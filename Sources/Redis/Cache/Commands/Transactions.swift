@@ -143,6 +143,11 @@ extension CacheMachine {
                 return nil
             }
             let mark = WatchMark(rawValue: UInt64(littleEndian: watch.loadUnaligned(as: UInt64.self)))
+            if mark.database == Databases.lanes, !self.isBeforeVersion10 {
+                guard self.mayHaveResent(use: UnsafeRawBufferPointer(rebasing: watch[8...])) else { continue }
+                reply.nullArray()
+                return nil
+            }
             guard mark.database < Databases.count else {
                 reply.error("ERR malformed command")
                 return nil

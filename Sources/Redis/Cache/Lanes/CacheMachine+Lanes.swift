@@ -42,6 +42,17 @@ extension CacheMachine {
         self.store(table.finish(), ofOwner: ticket.use.owner)
     }
 
+    /// Whether a proxy may have sent the writes of a use again. A replay of the quarantine watches this like a key.
+    ///
+    /// 1. A client's LPOP is in the primary's log, behind another client's RPUSH. The primary dies, and both are cut off.
+    /// 2. The proxy resends the LPOP, which finds nothing. It writes no key, so nothing else keeps a replay from running it.
+    /// 3. The replay pushes the job, and pops it for nobody.
+    func mayHaveResent(use encoded: UnsafeRawBufferPointer) -> Bool {
+        var fields = LineFields(encoded)
+        guard let use = LaneUse(&fields) else { return true }
+        return self.lanes(of: use.owner).mayHaveResent(use)
+    }
+
     private static let isForgotten: StaticString =
         "UNKNOWN the write may or may not have taken effect: the cache has not kept its reply"
 
@@ -62,8 +73,12 @@ extension CacheMachine {
     }
 
     private func withKey<Result>(ofOwner owner: UInt64, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        self.inLanes { withUnsafeBytes(of: owner.bigEndian, body) }
+    }
+
+    func inLanes<Result>(_ body: () -> Result) -> Result {
         self.enter(area: Databases.lanes)
         defer { self.enter(area: Int(self.databases.area[self.database])) }
-        return withUnsafeBytes(of: owner.bigEndian, body)
+        return body()
     }
 }

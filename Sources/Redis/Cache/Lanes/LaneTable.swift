@@ -51,6 +51,8 @@ package struct LaneTable {
         /// Up to this number, the lack of a reply says nothing.
         var forgottenThrough: UInt64 = 0
         var keptBytes: UInt64 = 0
+        /// The highest epoch from which writes were resumed. It outlasts the lane's clients.
+        var resumedEpoch: UInt64 = 0
     }
 
     private var aggregate: Aggregate
@@ -91,8 +93,9 @@ package struct LaneTable {
         }
         if attachment.resumedEpoch == 0 {
             self.forgetAllReplies(of: &lane)
-            lane = Lane(id: lane.id)
+            lane = Lane(id: lane.id, resumedEpoch: lane.resumedEpoch)
         }
+        lane.resumedEpoch = max(lane.resumedEpoch, attachment.resumedEpoch)
         self.totals.lastRank += 1
         lane.rank = self.totals.lastRank
         lane.epoch = attachment.use.epoch
@@ -118,6 +121,12 @@ package struct LaneTable {
         guard ticket.number <= lane.last else { return .fresh }
         if let reply = self.value(at: Self.key(in: lane.id, ticket.number)) { return .answered(Array(reply)) }
         return ticket.number <= lane.forgottenThrough ? .forgotten : .overtaken
+    }
+
+    /// A full table may have dropped the lane that would tell.
+    func mayHaveResent(_ use: LaneUse) -> Bool {
+        guard let lane = self.lane(use.lane) else { return self.totals.lanes >= Self.maxLanes }
+        return use.epoch <= lane.resumedEpoch
     }
 
     /// - Precondition: the ticket is `fresh`.
@@ -176,10 +185,10 @@ package struct LaneTable {
     private static func key(in lane: UInt64, _ number: UInt64) -> [UInt8] { LineFields.encode([2, lane, number]) }
 
     private func lane(_ id: UInt64) -> Lane? {
-        guard let values = self.numbers(at: Self.key(in: id, 0), count: 5) else { return nil }
+        guard let values = self.numbers(at: Self.key(in: id, 0), count: 6) else { return nil }
         return Lane(
             id: id, epoch: values[0], rank: values[1], last: values[2], forgottenThrough: values[3],
-            keptBytes: values[4])
+            keptBytes: values[4], resumedEpoch: values[5])
     }
 
     /// - Parameter age: 0 for the lane that was attached longest ago.
@@ -191,7 +200,7 @@ package struct LaneTable {
     }
 
     private mutating func write(_ lane: Lane) {
-        let values = [lane.epoch, lane.rank, lane.last, lane.forgottenThrough, lane.keptBytes]
+        let values = [lane.epoch, lane.rank, lane.last, lane.forgottenThrough, lane.keptBytes, lane.resumedEpoch]
         self.set(Self.key(in: lane.id, 0), to: LineFields.encode(values))
     }
 

@@ -1,4 +1,5 @@
 import Accounts
+import RedisProxy
 import Replication
 
 /// What the database number 0 stands for on the plain port. It is `default`, unless the user has rights in exactly one other
@@ -6,6 +7,10 @@ import Replication
 extension RedisConnection {
     /// The number of the cache that a connection of this user starts in. Nil stands for the user `default`.
     func numberOfFirstSpace(of account: Account?) -> Int64 {
+        // If a proxy's default cache is gone, no other takes its place.
+        if let home = self.proxy?.home {
+            return self.server.discovery.source?.number(ofCache: home).map { Int64($0) } ?? -1
+        }
         guard let account, !account.has(.read, in: "default"), let source = self.server.discovery.source else {
             return 0
         }

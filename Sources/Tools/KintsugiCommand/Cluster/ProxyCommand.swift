@@ -35,6 +35,11 @@ struct ProxyCommand: ParsableCommand {
     var s3Listen: String?
     @Option(help: ArgumentHelp("Where to serve /readyz and /metrics. Default: nowhere.", valueName: "host:port"))
     var httpListen: String?
+    @Option(
+        help: ArgumentHelp(
+            "Where to remember the cluster's nodes and authority. Default: FILE.state, in $STATE_DIRECTORY if that is set.",
+            valueName: "file"))
+    var state: String?
     @Flag(help: "Let clients connect from other machines. Their connections are not encrypted.")
     var allowRemote = false
 
@@ -46,7 +51,7 @@ struct ProxyCommand: ParsableCommand {
     }
 
     func run() throws {
-        let access = try Self.access(by: self.file)
+        let access = try Self.access(by: self.file, state: self.state)
         let proxy = try RunningProxy(access, log: Self.log)
         let listeners = try self.listen(proxy, as: access.file)
         guard !listeners.isEmpty else { throw CommandFailure.configuration("All of the proxy's listeners are off.") }
@@ -68,10 +73,16 @@ struct ProxyCommand: ParsableCommand {
 
     @Sendable static func log(_ line: String) { note("kintsugi proxy: \(line)") }
 
-    private static func access(by path: String) throws(CommandFailure) -> ClusterAccess {
-        do { return try ClusterAccess(fileAt: path) } catch {
+    private static func access(by path: String, state: String?) throws(CommandFailure) -> ClusterAccess {
+        do { return try ClusterAccess(fileAt: path, statePath: state ?? Self.usualStatePath(for: path)) } catch {
             throw .configuration("The file \(path) cannot be used: \(error.reason).")
         }
+    }
+
+    /// systemd names a directory for a service's state, because the service may not write beside its file.
+    private static func usualStatePath(for file: String) -> String {
+        guard let directory = getenv("STATE_DIRECTORY").map({ String(cString: $0) }) else { return file + ".state" }
+        return "\(directory)/\(file.cut(atLast: "/")?.after ?? file).state"
     }
 
     /// After the command has started, which is to keep its own limit.
@@ -102,12 +113,13 @@ struct ProxyCommand: ParsableCommand {
 
     private func handleSignals(for proxy: RunningProxy, child: Int32?, stop: Signal) -> [any DispatchSourceSignal] {
         let file = self.file
+        let state = self.state
         let numbers = [SIGHUP, SIGINT, SIGTERM] + (child == nil ? [] : [SIGQUIT, SIGUSR1, SIGUSR2])
         return numbers.map { number in
             signal(number, SIG_IGN)
             let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
             source.setEventHandler {
-                if number == SIGHUP { Self.reload(file, into: proxy) }
+                if number == SIGHUP { Self.reload(file, state: state, into: proxy) }
                 if let child {
                     Self.pass(number, to: child)
                 } else if number != SIGHUP {
@@ -125,9 +137,9 @@ struct ProxyCommand: ParsableCommand {
         kill(child, number)
     }
 
-    private static func reload(_ file: String, into proxy: RunningProxy) {
+    private static func reload(_ file: String, state: String?, into proxy: RunningProxy) {
         do {
-            proxy.reload(try Self.access(by: file))
+            proxy.reload(try Self.access(by: file, state: state))
             Self.log("reloaded \(file)")
         } catch {
             Self.log("\(error.message) The former settings stay.")

@@ -107,6 +107,8 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case resendsWithoutTicket = "resends-without-ticket"
     case keepsOneReply = "keeps-one-reply"
     case resubscribes
+    case movesDespiteLoss = "moves-despite-loss"
+    case staysDespiteLoss = "stays-despite-loss"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -223,7 +225,10 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .recallsNothing: "A node does not learn the answers that a proxy's earlier attempts have got."
         case .resendsWithoutTicket: "A proxy's writes enter the log without their tickets."
         case .keepsOneReply: "A lane keeps only its last reply, although the proxy lacks earlier ones."
-        case .resubscribes: "A proxy subscribes again at another node, and does not tell its client."
+        case .resubscribes: "A proxy's subscriber goes on at another node without the messages in between."
+        case .movesDespiteLoss:
+            "A node takes a proxy's client although the cache has lost writes that the client has seen."
+        case .staysDespiteLoss: "A node keeps a proxy's client when its own log is cut."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."

@@ -9,6 +9,8 @@ import Sharding
 final class ProxiedCache: WorldPart {
     /// All that nodes have given to the proxy.
     private var marks: Set<SpaceMark> = []
+    /// What each node has heard in its present life, by its index.
+    private var histories: [Int: (life: Int, messages: MessageHistory)] = [:]
     private var lastClient = ProxiedCache.firstClient
 
     /// As the core knows the proxy's connections.
@@ -19,8 +21,25 @@ final class ProxiedCache: WorldPart {
     var group: GroupID { self.isSharded ? PlacedLoad.groups[0] : .default }
     var exists: Bool { self.world.newestSpaces.contains { $0.group.id == self.group } }
 
-    /// Nothing has happened for which the proxy may close a client that does not subscribe.
-    var hasKeptItsHistory: Bool { self.marks.count <= 1 && !self.marks.contains(where: \.mayLoseWrites) }
+    /// The cache has not been recovered or replaced, for which the proxy may close any client.
+    var hasKeptItsIdentity: Bool { self.marks.count <= 1 }
+
+    subscript(messagesAt node: SimulatedNode) -> MessageHistory {
+        get { self.histories[node.index].flatMap { $0.life == node.life ? $0.messages : nil } ?? MessageHistory() }
+        set { self.histories[node.index] = (node.life, newValue) }
+    }
+
+    func shards(at core: NodeCore) -> [GroupID] { self.map(at: core)?.shards.map(\.group) ?? [] }
+
+    func breaks(at core: NodeCore) -> Int {
+        self.shards(at: core).reduce(0) { $0 + core.desk.rollbacks[$1, default: 0] + Int(core.recoveries(of: $1)) }
+    }
+
+    func losablePositions(at core: NodeCore) -> [ShardPosition] {
+        self.shards(at: core).compactMap { shard in
+            core.losablePosition(in: shard).map { ShardPosition(shard: shard, entry: $0) }
+        }
+    }
 
     func nextClient() -> ClientID {
         self.lastClient += 1
@@ -33,8 +52,8 @@ final class ProxiedCache: WorldPart {
 
     func mark(at core: NodeCore) -> SpaceMark? {
         guard let space = core.space(of: self.group), let map = self.map(at: core) else { return nil }
-        let shards = map.shards.map { (group: $0.group, era: core.era(of: $0.group)) }
-        let mark = SpaceMark(cluster: self.world.cluster, shards: shards, strategy: space.strategy)
+        let shards = map.shards.map { (group: $0.group, recoveries: core.recoveries(of: $0.group)) }
+        let mark = SpaceMark(name: space.name, founders: self.world.founders, shards: shards)
         self.marks.insert(mark)
         return mark
     }

@@ -11,6 +11,8 @@ final class ProxyHistory: WorldPart {
         case publisher, subscriber
         /// Sets and deletes keys of all shards in one command each.
         case spreader
+        /// Counts up a key of its connection's own. Under any strategy, no connection sees its count skip or go back.
+        case counter
     }
 
     enum Question {
@@ -22,6 +24,7 @@ final class ProxyHistory: WorldPart {
         case publish(UInt64)
         case subscribe
         case spread, removal
+        case count
     }
 
     /// The keys of `Clients`, but for the one that expires. They have other names than those of `ClientLoad`.
@@ -38,6 +41,8 @@ final class ProxyHistory: WorldPart {
     /// Each may have taken a job along.
     private var popsGivenUp = 0
     private var isSpread = false
+    /// By slot: the name of the connection's counter, and its last value.
+    private var counters: [Int: (key: String, value: UInt64)] = [:]
     private var published: [UInt64] = []
     /// For each of the subscriber's connections.
     private var heard: [[UInt64]] = [[]]
@@ -53,7 +58,12 @@ final class ProxyHistory: WorldPart {
     }
 
     func connect(_ slot: Int) { self.clients.connect(slot) }
-    func disconnect(_ slot: Int) { self.clients.disconnect(slot) }
+
+    func disconnect(_ slot: Int) {
+        self.clients.disconnect(slot)
+        self.counters[slot] = nil
+    }
+
     func endSubscription() { self.heard.append([]) }
 
     // MARK: Requests
@@ -70,6 +80,10 @@ final class ProxyHistory: WorldPart {
         case .worker: return [(.pop, ["BLPOP", "proxied:jobs", "0.3"])]
         case .publisher: return [(.publish(number), ["PUBLISH", "proxied:news", "\(number)"])]
         case .subscriber: return [(.subscribe, ["SUBSCRIBE", "proxied:news"])]
+        case .counter:
+            let counter = self.counters[slot] ?? ("proxied:counter:\(number)", 0)
+            self.counters[slot] = counter
+            return [(.count, ["INCR", counter.key])]
         case .spreader:
             let keys = ["a", "b", "c"].map { "{\($0)}\(number)" }
             return [(.spread, ["MSET"] + keys.flatMap { [$0, "1"] }), (.removal, ["DEL"] + keys)]
@@ -114,6 +128,7 @@ final class ProxyHistory: WorldPart {
             if isUnknown { self.popsGivenUp += 1 }
             if !isError { self.popped += Self.numbers(in: reply) }
         case .publish(let message): if !isError { self.published.append(message) }
+        case .count: if !isError { try self.checkCount(reply, slot: slot) }
         case .subscribe, .preparation: break
         case .spread: self.isSpread = !isError
         case .removal:
@@ -121,6 +136,16 @@ final class ProxyHistory: WorldPart {
                 throw Violation(.exactlyOnce, "DEL of three keys is answered with \(ClientLoad.text(reply[...]))")
             }
         }
+    }
+
+    private func checkCount(_ reply: [UInt8], slot: Int) throws {
+        guard let count = Clients.number(reply.dropFirst().dropLast(2)), let last = self.counters[slot]?.value else {
+            throw Self.misfit(.count, reply)
+        }
+        self.counters[slot]?.value = count
+        guard count != last + 1 else { return }
+        let detail = "one connection counts \(last), and then \(count)"
+        throw Violation(count > last ? .exactlyOnce : .noAcknowledgedWriteLost, detail)
     }
 
     func hear(_ message: [UInt8]) throws {

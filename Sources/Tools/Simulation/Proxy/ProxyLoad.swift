@@ -14,6 +14,10 @@ package struct ProxyReport: Sendable {
     package var repeatedWrites = 0
     package var jobs = 0
     package var messages = 0
+    /// Messages that a subscriber has got from a node's history, after a move.
+    package var resumedMessages = 0
+    /// Clients that were turned away because the cache had lost what they had seen.
+    package var lostHistories = 0
 }
 
 /// The workloads `proxied` and `proxied-shards`: applications that never retry, behind one proxy.
@@ -38,9 +42,9 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
     private var applications: [Application] = []
 
     func begin() {
-        var roles: [ProxyHistory.Role] = [.keys, .keys, .keys, .producer, .worker, .worker, .spreader]
-        // Messages are of one shard, so a sharded cache would show nothing new.
-        if !self.cache.isSharded { roles += [.publisher, .subscriber] }
+        let roles: [ProxyHistory.Role] = [
+            .keys, .keys, .keys, .producer, .worker, .worker, .spreader, .counter, .counter, .publisher, .subscriber,
+        ]
         self.applications = roles.map { Application($0, slot: self.history.addSlot()) }
         self.proxy.begin()
         for application in self.applications { self.after(.milliseconds(100)) { try self.act(application) } }
@@ -63,7 +67,7 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
         switch application.role {
         case .keys:
             for _ in 0...self.random.below(4) where application.owed.count < 6 { try self.ask(application) }
-        case .producer, .publisher, .spreader, .worker, .subscriber:
+        case .producer, .publisher, .spreader, .counter, .worker, .subscriber:
             if application.owed.isEmpty { try self.ask(application) }
         }
     }
@@ -92,7 +96,7 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
     // MARK: What the applications get
 
     private func deliver(_ bytes: [UInt8], isClosed: Bool, to application: Application) throws {
-        if isClosed, application.role != .subscriber, self.cache.hasKeptItsHistory {
+        if isClosed, application.connection?.hasReasonToClose != true, self.cache.hasKeptItsIdentity {
             throw Violation(.proxyHidesFaults, "the proxy closes a client with \(ClientLoad.text(bytes[...]))")
         }
         application.scanner.append(bytes)
@@ -113,7 +117,7 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
 
     private func noteClosed(_ application: Application) {
         self.history.disconnect(application.slot)
-        if application.role == .subscriber, self.options.bug != .resubscribes { self.history.endSubscription() }
+        if application.role == .subscriber { self.history.endSubscription() }
         application.connection = nil
         application.scanner = ReplyScanner()
         application.owed = []
@@ -123,17 +127,32 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
 
     func take(_ reply: Reply, _ bytes: ArraySlice<UInt8>, _ node: SimulatedNode) throws -> Bool {
         if case .notice(let group) = reply.outcome {
-            guard group == self.cache.group, case .message(_, _, let text)? = bytes.withUnsafeBytes({ Notice($0) }),
-                !self.cache.isSharded
-            else { return false }
-            for peer in self.peers(at: node) { peer.hear(text) }
-            return true
+            return bytes.withUnsafeBytes { Notice($0) }.map { self.hear($0, of: group, at: node) } ?? false
         }
         guard let client = ShardRouter.client(behind: reply.client), client > ProxiedCache.firstClient else {
             return false
         }
         self.peers(at: node).first { $0.client == client }?.take(reply, bytes)
         return true
+    }
+
+    /// Returns false for a notice that is of no numbered message.
+    private func hear(_ notice: Notice, of shard: GroupID, at node: SimulatedNode) -> Bool {
+        switch notice {
+        case .messageCount(let count): self.reach(MessagePosition(shard: shard, count: count), at: node)
+        case .numberedMessage(let number, let kind, let channel, let text):
+            self.reach(MessagePosition(shard: shard, count: number - 1), at: node)
+            let message = MessageHistory.Message(kind, channel: channel, text: text)
+            self.cache[messagesAt: node].append(message, to: shard, now: Instant(nanoseconds: self.now))
+            for peer in self.peers(at: node) { peer.hear(message, at: MessagePosition(shard: shard, count: number)) }
+        default: return false
+        }
+        return true
+    }
+
+    private func reach(_ position: MessagePosition, at node: SimulatedNode) {
+        guard !self.cache[messagesAt: node].reach(position) else { return }
+        for peer in self.peers(at: node) { peer.missMessages() }
     }
 
     func noteSkips(_ events: [NodeEvent], _ node: SimulatedNode) {

@@ -1,3 +1,4 @@
+import NodeCore
 import ProxyRouting
 import RedisProxy
 import Replication
@@ -10,6 +11,9 @@ final class SimulatedProxy: WorldPart {
         fileprivate var session: RedisSession
         fileprivate var link: Link?
         fileprivate var lastNode: Int?
+        fileprivate var trail = RequestTrail<Int>()
+        /// A node has turned it away, or two nodes have died with its request. So the proxy may close it.
+        fileprivate(set) var hasReasonToClose = false
         /// Takes the bytes of one step, and whether the connection ends with them.
         fileprivate let deliver: (_ bytes: [UInt8], _ isClosed: Bool) throws -> Void
 
@@ -90,7 +94,10 @@ final class SimulatedProxy: WorldPart {
             switch effect {
             case .connect: self.openLink(for: client)
             case .send(let words): if let link = client.link { self.toNode(on: link) { $0.receive(words) } }
-            case .endSending, .disconnect: self.closeLink(of: client)
+            case .endSending: self.closeLink(of: client)
+            case .disconnect:
+                self.closeLink(of: client)
+                client.lastNode = nil
             case .reply(let bytes): output += bytes
             case .close: isClosed = true
             }
@@ -111,24 +118,44 @@ final class SimulatedProxy: WorldPart {
             if let link = client.link, self.isReset(link) || self.choice.shouldLeave(link.node.index) {
                 try self.end(link)
             }
+            let isOutdone = self.leader.map { $0 != client.link?.node.index } ?? false
+            client.session.noteBetterNode(exists: isOutdone, now: self.instant)
+            self.judgeResending(client)
             client.session.tick(now: self.instant)
             try self.carryOut(client)
         }
+    }
+
+    private var leader: Int? {
+        self.present.first { node in
+            self.choice.isWell(node.index) && node.core?.topology(of: self.cache.group).leader == node.member.node
+        }?.index
+    }
+
+    private func judgeResending(_ client: Client) {
+        let verdict = client.trail.verdict(firstAwaited: client.session.firstAwaited, by: self.choice)
+        client.session.mayResend = verdict == .allowed
+        guard verdict == .forbidden else { return }
+        client.hasReasonToClose = true
+        client.session.giveUpHarmfulRequests()
     }
 
     private func probe(_ node: SimulatedNode) {
         guard self.stall(of: node) == 0 else { return }
         if node.takesRequests {
             self.choice.noteServing(node.index)
-        } else if node.power == .down || node.isAwake {
-            self.choice.noteFailure(of: node.index, isAlive: false)
+        } else if node.isAwake {
+            self.choice.noteStopping(node.index)
+        } else if node.power == .down {
+            self.choice.noteEnd(of: node.index)
         }
     }
 
     // MARK: Links
 
     private func openLink(for client: Client) {
-        let node = self.nodes[self.choice.node(after: client.lastNode)]
+        let node = self.nodes[self.choice.node(after: client.lastNode, preferring: self.leader)]
+        client.trail.noteLink(to: node.index, by: self.choice)
         if client.lastNode != nil { self.world.counts.proxy.moves += 1 }
         let link = Link(to: node, for: client)
         client.link = link
@@ -155,6 +182,8 @@ final class SimulatedProxy: WorldPart {
     private func end(_ link: Link) throws {
         guard let client = link.client else { return }
         self.closeLink(of: client)
+        client.trail.noteEnd(carrying: client.session.lastSuspectRequest(now: self.instant), by: self.choice)
+        self.judgeResending(client)
         client.session.linkEnded(now: self.instant)
         try self.carryOut(client)
     }
@@ -174,6 +203,7 @@ final class SimulatedProxy: WorldPart {
             let cut = Int(self.random.below(UInt64(bytes.count)))
             for piece in [bytes[..<cut], bytes[cut...]] {
                 guard let client = link.client else { return }
+                if link.peer?.hasTurnedClientAway == true { client.hasReasonToClose = true }
                 client.session.receive(piece, now: self.instant)
                 try self.carryOut(client)
             }

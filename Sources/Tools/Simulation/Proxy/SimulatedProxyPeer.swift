@@ -21,6 +21,8 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
     let node: SimulatedNode
     let client: ClientID
     private(set) var isOpen = true
+    /// It has told the proxy that the cache has lost what the client has seen, or that messages are missing.
+    private(set) var hasTurnedClientAway = false
     private let life: Int
     private let cache: ProxiedCache
     /// Takes bytes for the proxy, or nil for the end of the connection.
@@ -32,7 +34,7 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
     private var owed: Deque<Purpose> = []
     /// A BLPOP that has found nothing.
     private var waiting: Purpose?
-    private var listens = false
+    private var isSubscribed = false
     /// The commands of the open transaction.
     private var queued: [[UInt8]]?
 
@@ -95,7 +97,10 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
         case _ where self.queued != nil:
             self.queued?.append(command)
             self.send(Array("+QUEUED\r\n".utf8))
-        case .subscribe: self.submit(.write, CommandCoding.encode(.del, [Array("nothing".utf8)]), .subscription)
+        case .subscribe:
+            let listener = Listener(node: self.node.member.node.rawValue, run: 0)
+            let command = CommandCoding.subscriptions(of: listener, [(.channel, words[1], 1)], isForProxy: true)
+            self.submit(.write, command, .subscription)
         case .blpop:
             let patience = Nanoseconds(1e9 * (command.withUnsafeBytes { BlockingCommand($0)?.seconds } ?? 0))
             let until = self.now + patience - min(patience, self.connection.waited)
@@ -109,8 +114,11 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
         switch request {
         case .greeting:
             if core.hasAgreed(on: .proxyLanes) { self.send(Array("+OK\r\n".utf8)) } else { self.close() }
-        case .space:
-            if let mark = self.cache.mark(at: core) { self.send(Array("+\(mark.text)\r\n".utf8)) } else { self.close() }
+        case .space(let seen): self.markSpace(after: seen, core)
+        case .hold:
+            self.connection.holdsMessages = true
+            self.send(Array("+OK\r\n".utf8))
+        case .resume(let positions): self.resume(after: positions, core)
         case .attach(let lane, let epoch, let resumedEpoch):
             let command = self.connection.attach(owner: 1, lane: lane, epoch: epoch, resumedEpoch: resumedEpoch)
             self.submit(.write, command, .attachment)
@@ -118,8 +126,51 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
             if self.options.bug == .resendsWithoutTicket { next.number = 0 }
             if self.options.bug == .keepsOneReply { next.firstAwaited = next.number }
             self.connection.announce(next)
-        case .health, .survey, .rewatch: self.close()
+        case .health, .survey, .home, .rewatch: self.close()
         }
+    }
+
+    private func markSpace(after seen: [ShardPosition], _ core: NodeCore) {
+        guard let mark = self.cache.mark(at: core) else { return self.close() }
+        let judged = self.options.bug == .movesDespiteLoss ? [] : seen
+        let fates = judged.map { core.fate(of: $0.entry, in: $0.shard) }
+        guard !fates.contains(.lost) else {
+            self.world.counts.proxy.lostHistories += 1
+            return self.turnClientAway()
+        }
+        guard !fates.contains(.unknown) else { return self.close() }
+        self.connection.history.enter(self.cache.group, breaks: self.cache.breaks(at: core))
+        if !fates.isEmpty { self.show([]) }
+        self.send(Array("+\(mark.text)\r\n".utf8))
+    }
+
+    private func resume(after positions: [MessagePosition], _ core: NodeCore) {
+        let history = self.cache[messagesAt: self.node]
+        guard let missed = history.messages(of: self.cache.shards(at: core), after: positions) else {
+            return self.turnClientAway()
+        }
+        self.connection.holdsMessages = false
+        self.world.counts.proxy.resumedMessages += missed.count
+        if self.options.bug != .resubscribes {
+            for (message, position) in missed { self.hear(message, at: position) }
+        }
+        self.tellMessagePositions()
+        self.show(Array("+OK\r\n".utf8))
+    }
+
+    private func turnClientAway() {
+        self.hasTurnedClientAway = true
+        self.send(Array("-NOQUORUM nothing was written: the client cannot go on\r\n".utf8))
+        self.close()
+    }
+
+    /// Sends what shows the cache's state, unless the cache may have lost what the client has seen before.
+    private func show(_ bytes: [UInt8]) {
+        guard self.isOpen, let core = self.node.core else { return }
+        let isBroken = self.connection.history.isBroken(breaks: self.cache.breaks(at: core))
+        guard !isBroken || self.options.bug == .staysDespiteLoss else { return self.close() }
+        let all = self.connection.history.frames(for: self.cache.losablePositions(at: core)) + bytes
+        if !all.isEmpty { self.send(all) }
     }
 
     /// A real node passes some refusals on. These clients expect no errors, so this one leaves them to the next node.
@@ -150,8 +201,18 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
         }
     }
 
-    func hear(_ message: [UInt8]) {
-        if self.isOpen, self.listens { self.send([UInt8(ascii: "+")] + message + "\r\n".utf8) }
+    private var listens: Bool { self.isSubscribed && !self.connection.holdsMessages }
+
+    func hear(_ message: MessageHistory.Message, at position: MessagePosition) {
+        guard self.listens else { return }
+        self.show(ProxyFrame.messages([UInt8(ascii: "+")] + message.text + "\r\n".utf8, through: position).encoded)
+    }
+
+    private func tellMessagePositions() {
+        guard self.listens, let core = self.node.core else { return }
+        for end in self.cache[messagesAt: self.node].ends(of: self.cache.shards(at: core)) {
+            self.show(ProxyFrame.messages([], through: end).encoded)
+        }
     }
 
     /// The node has skipped entries, and with them their messages.
@@ -168,13 +229,18 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
                 return self.close()
             }
             self.connection.attached(bytes)
-        case .subscription: self.listens = true
+        case .subscription:
+            // A leader that has not heard of the version yet refuses it.
+            guard bytes.first == UInt8(ascii: "+") else { return self.close() }
+            self.isSubscribed = true
+            self.tellMessagePositions()
+            return self.show(ProxyFrame.confirmations(Array(bytes)).encoded)
         case .pop(_, let until):
             guard BlockingCommand.isNothing(bytes), self.now < until else { break }
             self.waiting = purpose
             return
         }
-        self.send(Array(bytes))
+        self.show(Array(bytes))
     }
 
     func forward(
