@@ -190,7 +190,7 @@ import Testing
         case .resendsWithoutTicket: [.exactlyOnce]
         case .keepsOneReply: [.proxyHidesFaults]
         case .resubscribes: [.messagesInOrder]
-        case .movesDespiteLoss, .staysDespiteLoss: [.noAcknowledgedWriteLost]
+        case .movesDespiteLoss: [.noAcknowledgedWriteLost, .proxyHidesFaults]
         case .balancesForEver: [.balanced]
         case .countsPlacedCopies: [.majorityHasIt]
         case .servesByCatalog: [.oneShardASlot]

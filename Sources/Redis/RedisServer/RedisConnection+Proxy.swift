@@ -76,7 +76,9 @@ extension RedisConnection {
         guard !fates.contains(.unknown) else { return self.cutOff() }
         self.proxy?.history.enter(self.space, breaks: backend.breaks(of: self.space))
         // An idle client's positions would otherwise become older than the terms that the catalog remembers.
-        if !fates.isEmpty { _ = self.tellProgress() }
+        // A node without a copy knows only the term, which would say far more than the client has seen.
+        let isExact = backend.losablePositions(in: self.space).allSatisfy { $0.entry.index != .max }
+        if !fates.isEmpty, isExact { _ = self.tellProgress() }
         self.answer { $0.simple(mark.text.utf8) }
     }
 

@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from harness.nodes import HOST, NODES, TIMEOUT, eventually
+from harness.nodes import HOST, TIMEOUT, eventually
 from harness.proxy import Proxy, strike
 from harness.sickness import stopped
 from harness.testing import BINARY, PASSWORD, PROXY_PORT, space
@@ -150,9 +150,9 @@ def test_a_restore_closes_the_caches_clients(cluster, proxy, tmp_path):
 
 
 @pytest.mark.long
-def test_primary_backup_closes_only_those_who_have_seen_a_lost_write(cluster, proxy):
+def test_primary_backup_closes_nobody_if_no_write_is_lost(cluster, proxy):
     database = space(cluster, "create lossy --strategy primary-backup")["number"]
-    client, witness = proxy.client(db=database), proxy.client(db=database)
+    client = proxy.client(db=database)
 
     def count_safely():
         """All backups have the write when it returns."""
@@ -167,18 +167,28 @@ def test_primary_backup_closes_only_those_who_have_seen_a_lost_write(cluster, pr
     primary = settle(cluster, client, "lossy")
     assert count_safely() == 4
     strike(cluster, "kill", primary, lambda: client.incr("counter"))
+    assert client.incr("counter") == 6
 
-    primary = settle(cluster, client, "lossy")
-    settle(cluster, witness, "lossy")
-    assert witness.set("lock", "free")
-    assert count_safely() == 6
-    backups = [node for node in NODES if node != primary]
-    for node in backups:
-        cluster.suspend(node)
+
+@pytest.mark.long
+def test_a_lost_write_closes_only_those_who_may_have_seen_it(cluster, proxy):
+    created = space(cluster, "create locks --strategy primary-backup --copies 2")
+    idle, witness = proxy.client(db=created["number"]), proxy.client(db=created["number"])
+    settle(cluster, idle, "locks")
+    primary = settle(cluster, witness, "locks")
+    (backup,) = set(created["wanted"]) - {primary}
+    witness.set("lock", "free")
+    assert idle.get("lock") == b"free"
+    # The backup then has all that the idle client has seen on its disk.
+    witness.set("other", "value")
+    assert witness.wait(1, 0) == 1
+
+    cluster.suspend(backup)
     assert witness.set("lock", "taken")
-    cluster.kill(*backups, primary)
-    cluster.start(*backups)
+    cluster.kill(backup, primary)
+    cluster.start(backup)
+    assert direct(cluster, backup, created["number"]).get("lock") == b"free"
     with pytest.raises(redis.RedisError):
         witness.get("lock")
-    assert (client.get("lock"), client.incr("counter")) == (b"free", 7)
+    assert idle.get("lock") == b"free"
     cluster.start(primary)

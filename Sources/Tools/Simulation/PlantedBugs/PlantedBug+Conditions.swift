@@ -77,7 +77,7 @@ extension PlantedBug {
         // The proxy.
         case .changesWithoutTicket, .recallsNothing: ["workload=proxied-files"]
         case .resendsWithoutTicket, .keepsOneReply, .resubscribes: ["workload=proxied"]
-        case .movesDespiteLoss, .staysDespiteLoss: ["workload=proxied", "strategy=primary-backup"]
+        case .movesDespiteLoss: ["workload=proxied", "strategy=primary-backup", "faults=tails"]
 
         // Databases.
         case .answersBeforePredecessors, .sealsHalves, .takesSilenceForNo, .namesUnsyncedPages: ["workload=database"]

@@ -108,7 +108,6 @@ package enum PlantedBug: String, Sendable, CaseIterable {
     case keepsOneReply = "keeps-one-reply"
     case resubscribes
     case movesDespiteLoss = "moves-despite-loss"
-    case staysDespiteLoss = "stays-despite-loss"
 
     var concernsSpaces: Bool { self == .forgetsDrops || self == .retiresByInference }
 
@@ -228,7 +227,6 @@ package enum PlantedBug: String, Sendable, CaseIterable {
         case .resubscribes: "A proxy's subscriber goes on at another node without the messages in between."
         case .movesDespiteLoss:
             "A node takes a proxy's client although the cache has lost writes that the client has seen."
-        case .staysDespiteLoss: "A node keeps a proxy's client when its own log is cut."
         case .sealsHalves: "An entry is made in the middle of a transaction."
         case .takesSilenceForNo: "A commit whose answer is lost counts as one that never was."
         case .breaksInvariant: "After a restart an invariant of the code itself breaks: the process dies of it."

@@ -140,7 +140,8 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
         }
         guard !fates.contains(.unknown) else { return self.close() }
         self.connection.history.enter(self.cache.group, breaks: self.cache.breaks(at: core))
-        if !fates.isEmpty { self.show([]) }
+        let isExact = self.cache.losablePositions(at: core).allSatisfy { $0.entry.index != .max }
+        if !fates.isEmpty, isExact { self.show([]) }
         self.send(Array("+\(mark.text)\r\n".utf8))
     }
 
@@ -168,7 +169,7 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
     private func show(_ bytes: [UInt8]) {
         guard self.isOpen, let core = self.node.core else { return }
         let isBroken = self.connection.history.isBroken(breaks: self.cache.breaks(at: core))
-        guard !isBroken || self.options.bug == .staysDespiteLoss else { return self.close() }
+        guard !isBroken else { return self.close() }
         let all = self.connection.history.frames(for: self.cache.losablePositions(at: core)) + bytes
         if !all.isEmpty { self.send(all) }
     }
