@@ -42,9 +42,10 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
     private var applications: [Application] = []
 
     func begin() {
-        let roles: [ProxyHistory.Role] = [
-            .keys, .keys, .keys, .producer, .worker, .worker, .spreader, .counter, .counter, .publisher, .subscriber,
-        ]
+        var roles: [ProxyHistory.Role] = [.keys, .keys, .keys, .producer, .worker, .worker, .spreader]
+        roles += [.counter, .counter]
+        // The sharded cache's messages are those of `PlacedLoad`, which takes all notices.
+        if !self.cache.isSharded { roles += [.publisher, .subscriber] }
         self.applications = roles.map { Application($0, slot: self.history.addSlot()) }
         self.proxy.begin()
         for application in self.applications { self.after(.milliseconds(100)) { try self.act(application) } }
