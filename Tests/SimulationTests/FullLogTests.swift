@@ -144,10 +144,11 @@ import Testing
         #expect(self.write(1, to: 1, cluster) == 0)
         let before = cluster.cores[1]!.appliedIndex(of: .default)!
         let earlierEvents = cluster.events.count
-        let pairs = (0..<40_000).flatMap { [Array("key \($0)".utf8), Array("value".utf8)] }
+        let increments = Array(repeating: CommandCoding.encode(.incr, [Array("counter".utf8)]), count: 40_000)
+        let noWatchedKeys: [UInt8] = [0, 0, 0, 0]
         let began = cluster.now
-        cluster.submit(.write, 1, CommandCoding.encode(.mset, pairs), 8)
-        #expect(cluster.run(.seconds(60)) { cluster.replies[8] == ["+OK\r\n"] })
+        cluster.submit(.write, 1, CommandCoding.encode(.exec, [noWatchedKeys] + increments), 8)
+        #expect(cluster.run(.seconds(60)) { cluster.replies[8]?.first?.hasSuffix(":40000\r\n") == true })
         #expect(cluster.now - began > .seconds(3), "it outlasts the patience of a full log")
         for case .checkpointBegun(.default, let index) in cluster.events.dropFirst(earlierEvents).map(\.event) {
             #expect(index > before)
