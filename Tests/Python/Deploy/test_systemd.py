@@ -86,6 +86,7 @@ def test_the_proxy_is_confined_and_reloads_its_file(guest):
     assert status["Uid"].split() == [guest.succeed("id -u kintsugi-proxy")] * 4
     assert [int(status[name], 16) for name in ["CapEff", "CapBnd", "NoNewPrivs", "Seccomp"]] == [0, 0, 1, 2]
     assert "denied" in guest.run("runuser -u kintsugi-proxy cat /etc/kintsugi/cluster.seed").stderr
+    guest.wait_for("grep 10.0.0.1:7001 /var/lib/kintsugi-proxy/shop/state")
 
     give_password("second")
     guest.succeed(f"systemctl reload {unit}")
