@@ -226,6 +226,7 @@ struct ClusterTests {
     func demo() throws {
         let outcome = try Program.kintsugi("demo", "--kills", "2", "--json", seconds: 150)
         #expect(outcome.code == 0, "\(outcome.output) \(outcome.errors)")
+        #expect(outcome.errors.contains("its connection stayed open"))
         try Golden.expect("demo", outcome)
         let summary = try outcome.json()
         #expect(summary["kept"] as? Bool == true)

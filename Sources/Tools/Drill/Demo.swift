@@ -26,7 +26,7 @@ package final class Demo {
     }
 
     /// Whether all promises were kept.
-    package func run(kills: Int, clients: Int) throws -> Bool {
+    package func run(kills: Int, clients: Int, startProxy: ProxyStart) throws -> Bool {
         self.say("starting three nodes in \(self.directory)")
         self.cluster = try started(self.directory, nodes: 3, basePort: nil) { _ in }
         self.workload = Workload(clients: clients, on: self.cluster.nodes)
@@ -40,6 +40,8 @@ package final class Demo {
         if kills > 0 {
             try self.breakLeader(SIGSTOP)
             for node in self.cluster.nodes { try self.restart(node) }
+            self.say("")
+            try self.loseNodeOfPlainClient(startProxy)
             self.say("")
             self.say(Self.dataHeading)
             try self.rot()

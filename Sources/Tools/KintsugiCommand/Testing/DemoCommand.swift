@@ -1,8 +1,11 @@
 import ArgumentParser
+import Client
 import Dispatch
 import Drill
 import Glibc
 import LocalCluster
+import Proxy
+import RedisProxy
 import Terminal
 
 struct DemoCommand: ParsableCommand {
@@ -34,13 +37,27 @@ struct DemoCommand: ParsableCommand {
         if comparison.hasLost { throw ExitCode(1) }
     }
 
+    /// It runs until the command ends. Returns its Redis port.
+    private static func startProxy(for nodes: [LocalNode], in directory: String) throws -> Int {
+        var file = ProxyFile(
+            nodes: nodes.compactMap { HostPort($0.redis) }, login: ProxyLogin(user: nil, password: nil), authority: nil,
+            checksHosts: true)
+        file.spaces = [.redis: "default"]
+        let path = directory + "/proxy.conf"
+        try file.write(to: path)
+        let proxy = try RunningProxy(ClusterAccess(fileAt: path, statePath: path + ".state")) { _ in }
+        return try proxy.listen(for: .redis, at: HostPort("127.0.0.1:0")!)
+    }
+
     private func breakOneCluster() throws {
         let directory = try DrillDirectory.make()
         let demo = Demo(directory: directory, asJSON: self.json)
         let interruption = DrillDirectory.cleanUpWhenInterrupted(directory)
         defer { interruption.forEach { $0.cancel() } }
         do {
-            let kept = try demo.run(kills: self.kills, clients: self.clients)
+            let kept = try demo.run(kills: self.kills, clients: self.clients) { nodes in
+                try Self.startProxy(for: nodes, in: directory)
+            }
             if self.stay { demo.explainHowToConnect() } else { DrillDirectory.remove(directory) }
             if !kept { throw ExitCode(1) }
         } catch {
