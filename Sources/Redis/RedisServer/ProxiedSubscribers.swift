@@ -46,7 +46,9 @@ extension RedisConnection {
     func resumeMessages(after positions: [MessagePosition]) {
         guard self.proxy?.holdsMessages == true else { return self.fail("ERR no messages are held") }
         let patterns = self.subscriptions.filter { $0.kind == .pattern }.sorted().map(\.name)
-        guard !self.mayHaveMissedKeyspaceEvents,
+        // The user's right was checked when it subscribed, and only for the space that was selected then.
+        let isOfThisSpace = self.subscriptions.allSatisfy { $0.space == self.space }
+        guard isOfThisSpace, !self.mayHaveMissedKeyspaceEvents,
             let missed = self.server.messages.messages(of: self.shardGroups, after: positions),
             missed.count * patterns.count <= Self.maxComparisons
         else {

@@ -263,10 +263,11 @@ final class RedisConnection: ChannelInboundHandler {
         self.noteHeldBytes()
     }
 
-    /// What it holds of requests that are not whole or not run yet, of replies that are not sent, and of subscriptions.
+    /// What it holds of requests that are not whole or not run yet, of replies that are not sent, and of a proxy's subscriptions.
     func noteHeldBytes() {
+        let subscribed = self.proxy == nil ? 0 : self.listeningBytes
         let bytes =
-            self.intake.heldBytes + self.replies.heldBytes + self.state.watchedBytes + self.listeningBytes
+            self.intake.heldBytes + self.replies.heldBytes + self.state.watchedBytes + subscribed
             + (self.state.transaction?.bytes ?? 0) + (self.postponed?.byteCount ?? 0)
         guard bytes != self.heldBytes else { return }
         self.server.heldBytesChanged(by: bytes - self.heldBytes)

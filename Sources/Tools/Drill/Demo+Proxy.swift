@@ -1,7 +1,7 @@
 import ByteText
 import Client
 import Glibc
-import LocalCluster
+package import LocalCluster
 import Platform
 import Terminal
 

@@ -41,7 +41,7 @@ package struct PostgresService: Service {
                     maxMemory: configuration.maxMemory, monitor: configuration.monitor, logger: context.logger)
                 spaces.router = self.router
                 spaces.local = local
-                spaces.cluster = "\(identity.cluster)"
+                spaces.cluster = context.founding
                 return RunningDatabases(spaces)
             })
     }

@@ -1,5 +1,3 @@
-import Formats
-import Journal
 import Locking
 import Logging
 import Node
@@ -47,7 +45,7 @@ final class ProxiedSession {
     /// A restore or a conversion gives the name another group. A session ends when its user loses a right.
     private func mark(in record: FailoverRecord) -> String {
         let client = self.session.client
-        let cluster = self.space.node.context.directory.identity.cluster
+        let cluster = self.space.node.context.founding
         let version = record.specification?.version ?? 0
         return "\(cluster) \(self.space.group.rawValue) \(version) \(client.right) \(client.isAdministrator)"
     }
@@ -67,7 +65,9 @@ final class ProxiedSession {
                 return nil
             }
             return
-        case .own(.ping) where conversation.isAtRest: try self.wire.send(ProxyMessage.pong.bytes)
+        // Otherwise the ping waits as a request, so a proxy that reads no pongs cannot make them pile up.
+        case .own(.ping) where conversation.isAtRest && !self.wire.hasUnsent:
+            try self.wire.send(ProxyMessage.pong.bytes)
         case .own(let message) where conversation.isIdle && conversation.mayHoldRequests: self.request = message
         case .own: throw MessageScanner.Malformed()
         case nil: break

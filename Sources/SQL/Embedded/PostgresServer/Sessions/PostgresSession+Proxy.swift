@@ -90,11 +90,18 @@ extension PostgresSession {
         guard !self.isBoundToNode, let history = self.server.databases.history(of: self.sql.database),
             history.identity == self.proxy?.history, isParting || !history.mayLoseWrites
         else { return nil }
-        let statements = self.statements.map { name, prepared in
-            EmbeddedCheckpoint.PreparedStatement(
-                name: name.text, text: prepared.text, givenTypes: prepared.types,
-                toldTypes: prepared.statement.parameters, parameterCount: prepared.parameterCount,
-                signature: prepared.signature)
+        var statements: [EmbeddedCheckpoint.PreparedStatement] = []
+        var bytes = 0
+        for (name, prepared) in self.statements {
+            let signature = prepared.signature
+            // A signature can be far longer than its statement, so the limit holds while they are being made.
+            bytes += prepared.text.utf8.count + signature.utf8.count
+            guard bytes <= ProxyMessage.Checkpoint.maxBytes else { return nil }
+            statements.append(
+                EmbeddedCheckpoint.PreparedStatement(
+                    name: name.text, text: prepared.text, givenTypes: prepared.types,
+                    toldTypes: prepared.statement.parameters, parameterCount: prepared.parameterCount,
+                    signature: signature))
         }
         return EmbeddedCheckpoint(isParting: isParting, settings: self.settings.changed, statements: statements)
             .encoded(mark: self.mark(history.identity))
