@@ -5,7 +5,7 @@ import Console
 import FoundationEssentials
 import Glibc
 import Journal
-import LocalCluster
+package import LocalCluster
 import Platform
 import Replication
 import Terminal
