@@ -6,11 +6,13 @@ import socketserver
 import subprocess
 import threading
 
+import psycopg
 import pytest
 import redis
 
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy
+from harness.proxy_sql import Database, await_states
 from harness.sickness import stopped
 from harness.testing import BINARY, PORT, PROXY_PORT, run
 
@@ -106,6 +108,30 @@ def test_a_recovered_cluster_is_another_history(tmp_path):
                     with pytest.raises(redis.RedisError):
                         client.incr("counter")
                     assert proxy.client().get("counter") == b"1"
+                finally:
+                    node.kill()
+
+
+def test_an_sql_session_does_not_go_on_in_a_recovered_cluster(tmp_path):
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
+        cluster.listeners = ("postgres",)
+        cluster.start(*NODES)
+        database = Database(cluster, "shop", "database")
+        with Proxy(BINARY, file_for(cluster, tmp_path), PROXY_PORT) as proxy, database.connect(proxy) as session:
+            session.execute("insert into t values (1)")
+            await_states(proxy, 1)
+            assert database.run("select id from t", 1) == [1]
+            with stopped(proxy.process.pid):
+                cluster.kill(*NODES)
+                assert run("recover", "--dir", tmp_path / "new", "--survivors", cluster.data(1))[0] == 0
+            ports = [f"--{name}-listen={cluster.address(1, name)}" for name in ("redis", "postgres")]
+            serve = [BINARY, "serve", "--dir", tmp_path / "new", *ports]
+            with subprocess.Popen(serve, env=ENVIRONMENT, stdout=subprocess.DEVNULL) as node:
+                try:
+                    with database.connect(proxy) as newcomer:
+                        assert newcomer.execute("select id from t").fetchall() == [(1,)]
+                    with pytest.raises(psycopg.OperationalError):
+                        session.execute("select id from t")
                 finally:
                     node.kill()
 

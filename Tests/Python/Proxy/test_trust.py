@@ -1,5 +1,6 @@
 """Nodes trust a proxy as one user, and no more. These tests speak to a node as a proxy would."""
 
+import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -73,6 +74,25 @@ def test_a_lane_and_its_replies_belong_to_one_user(cluster):
     second.ask(PROXY, "attach", 7, 3, 0)
     assert second.write(1, "GETDEL", "note") is None
     assert first.write(1, "GETDEL", "note") == b"private"
+
+
+def test_a_subscriber_cannot_resume_the_messages_of_another_cache(cluster, proxy):
+    listening = proxy.client()
+    listening.connection.send_command("SUBSCRIBE", "private")
+    listening.connection.read_response(push_request=True)
+    proxy.client().publish("private", "confidential")
+    cluster.ask("space", "create", "own")
+    password = cluster.ask("user", "add", "neighbour", "--space", "own", "--can", "write")["password"]
+
+    login = f"AUTH neighbour {password}"
+    default_group = 1 << 32
+    requests = [login, "HELLO 3", f"{PROXY} greeting", f"{PROXY} hold", "PSUBSCRIBE *", f"{PROXY} home default", login]
+    requests += [f"{PROXY} resume {default_group} 0", "QUIT"]
+    with socket.create_connection((HOST, cluster.port(1, "redis")), TIMEOUT) as link:
+        link.sendall("".join(f"{request}\r\n" for request in requests).encode())
+        replies = link.makefile("rb").read()
+    assert b"psubscribe" in replies
+    assert b"confidential" not in replies
 
 
 def test_a_flood_of_subscriptions_ends_only_its_own_connection(cluster):
