@@ -444,6 +444,29 @@ def test_a_dry_run_follows_the_views_policies_and_operators_that_a_function_name
 
 
 @with_newer
+def test_a_dry_run_names_a_function_whose_names_would_find_something_else(cluster):
+    shop = old_space(cluster, "--copies=1", "--extensions", "citext")
+    shop.run("""create function is_admin(r citext) returns bool immutable language plpgsql
+          as $$begin return r = 'admin'; end$$;
+        create table member as select 'Admin'::citext as role; create index on member (is_admin(role));
+        create function round(float8, int) returns float8 return 0; create table "Order Details" as select 1 as n;
+        create function rounded() returns float8 language sql as 'select round(1::float8, 1)';
+        create function quoted() returns int language sql as 'select n from "Order Details"';
+        create procedure called() language sql as 'select from t';
+        create function calling() returns int language plpgsql as 'begin call public.called(); return 1; end';
+        create function guard(int) returns bool language sql as 'select not exists (table t)';
+        create domain guarded as int check (guard(value));
+        create materialized view report as select rounded(), quoted(), calling(), 1::guarded as n""")
+    repairs = [obstacle.rpartition(": ")[2] for obstacle in outcome(begin(shop, "--dry-run"))["obstacles"]]
+    names = sorted(repair.partition(".")[2].partition("(")[0] for repair in repairs)
+    assert names == ["called", "guard", "is_admin", "quoted", "rounded"]
+    shop.run(";".join(repairs))
+    upgrade(shop)
+    shop.run("refresh materialized view report")
+    assert shop.run("select count(*) from member where is_admin(role)", options="-cenable_seqscan=off") == [1]
+
+
+@with_newer
 def test_a_dry_run_lists_the_obstacles_and_ends_no_session(cluster):
     shop = old_space(cluster, "--extensions", "old_snapshot", "--set", "max_prepared_transactions=2")
     shop.run("create view outdated as select checkpoints_timed from pg_stat_bgwriter; create table odd (f regproc)")

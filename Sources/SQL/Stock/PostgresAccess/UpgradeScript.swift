@@ -48,7 +48,7 @@ package enum UpgradeScript {
           AND NOT EXISTS (SELECT FROM unnest(p.proconfig) setting WHERE setting ~* '^search_path=')
         """
 
-    /// The functions, relations and operators that the source of the function `(class, id)` names with a schema. PostgreSQL
+    /// The functions, relations, domains and operators that the source of the function `(class, id)` names with a schema. PostgreSQL
     /// records no dependency for them. A name without a schema makes that function an obstacle itself.
     private static let namedInSource = """
         SELECT named.* FROM pg_proc p, regexp_matches(p.prosrc,
@@ -56,12 +56,13 @@ package enum UpgradeScript {
           CAST(coalesce(word[1], lower(word[2]), word[3]) AS name) AS spelling, LATERAL (
             SELECT tableoid, oid FROM pg_proc WHERE proname = spelling AND word[4] = '('
             UNION ALL SELECT tableoid, oid FROM pg_class WHERE relname = spelling AND relkind <> 'm'
+            UNION ALL SELECT tableoid, oid FROM pg_type WHERE typname = spelling AND typtype = 'd'
             UNION ALL SELECT tableoid, oid FROM pg_operator WHERE oprname = spelling) named
           WHERE (p.tableoid, p.oid) = (class, id) AND named.oid >= 16384
         """
 
-    /// The objects that each index, statistics object and materialized view uses, directly or through views, policies, operators
-    /// and other functions. `analyzed` is the table whose `ANALYZE` uses them.
+    /// The objects that each index, statistics object and materialized view uses, directly or through views, policies, domains,
+    /// operators and other functions. `analyzed` is the table whose `ANALYZE` uses them.
     private static let usedWithoutPath = """
         used (subject, analyzed, class, id) AS (
           SELECT pg_describe_object(c.tableoid, c.oid, 0), indrelid, c.tableoid, c.oid
@@ -70,7 +71,8 @@ package enum UpgradeScript {
           UNION SELECT pg_describe_object(tableoid, oid, 0), stxrelid, tableoid, oid FROM pg_statistic_ext
           UNION SELECT subject, analyzed, further.* FROM used, LATERAL (
               SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (class, id) AND deptype = 'n'
-                AND refclassid = ANY ('{pg_class, pg_proc, pg_operator}'::regclass[])
+                AND refclassid = ANY ('{pg_class, pg_proc, pg_operator, pg_type}'::regclass[])
+              UNION ALL SELECT tableoid, oid FROM pg_constraint WHERE class = 'pg_type'::regclass AND contypid = id
               UNION ALL SELECT tableoid, oid FROM pg_rewrite
                 WHERE class = 'pg_class'::regclass AND ev_class = id AND ev_type = '1'
               UNION ALL SELECT policy.tableoid, policy.oid FROM pg_policy policy JOIN pg_class c ON c.oid = polrelid
@@ -79,15 +81,22 @@ package enum UpgradeScript {
             WHERE class <> 'pg_proc'::regclass OR (SELECT \(Self.borrowsPath) FROM pg_proc p WHERE p.oid = id))
         """
 
-    /// Whether the source of `p` names a function, table or type without its schema, and that is not in the catalog. Each table
-    /// has a type of its name. A column of the same name counts too, which costs only a needless `ALTER FUNCTION`.
+    /// The names of all that a `search_path` can find beyond the catalog. Each table has a type of its name.
+    private static let pathNames = """
+        SELECT name FROM (SELECT proname, pronamespace FROM pg_proc UNION ALL SELECT typname, typnamespace FROM pg_type
+            UNION ALL SELECT relname, relnamespace FROM pg_class WHERE relkind = 'S'
+            UNION ALL SELECT cfgname, cfgnamespace FROM pg_ts_config UNION ALL SELECT dictname, dictnamespace FROM pg_ts_dict
+            UNION ALL SELECT collname, collnamespace FROM pg_collation) found (name, schema)
+          WHERE schema >= 16384 OR schema = 2200
+        """
+
+    /// Whether the source of `p` has such a name without a schema, or the sign of an operator from beyond the catalog. Without
+    /// the path, the catalog's function or operator of that name may run instead, and give another result without an error.
+    /// A column or variable of the same name counts too, which costs only a needless `ALTER FUNCTION`.
     private static let namesWithoutSchema = """
-        EXISTS (SELECT FROM regexp_matches(p.prosrc, '(?<![.[:alnum:]_"])"?([[:alnum:]_]+)"?[[:space:]]*([.(]?)', 'g') word
-          WHERE word[2] <> '.' AND (SELECT bool_and(schema <> 'pg_catalog'::regnamespace) FROM (
-              SELECT pronamespace FROM pg_proc WHERE word[2] = '(' AND proname IN (word[1]::name, lower(word[1])::name)
-              UNION ALL SELECT typnamespace FROM pg_type
-                WHERE typname IN (word[1]::name, lower(word[1])::name) AND (oid >= 16384 OR typnamespace = 'pg_catalog'::regnamespace))
-            found (schema)))
+        (EXISTS (SELECT FROM regexp_matches(p.prosrc, '(?<![.[:alnum:]_"])(?:"([^"]+)"|([[:alnum:]_]+))', 'g') word
+            WHERE coalesce(word[1], lower(word[2]))::name IN (\(Self.pathNames)))
+          OR EXISTS (SELECT FROM pg_operator WHERE oid >= 16384 AND strpos(p.prosrc, oprname) > 0))
         """
 
     /// For the old server. Each row has the table for a `trial` or nothing, the obstacle if a function needs the `search_path`,
@@ -98,15 +107,16 @@ package enum UpgradeScript {
         """
         WITH RECURSIVE \(Self.usedWithoutPath)
         SELECT analyzed::regclass,
-          format('the function of the %s needs a search_path of its own: ALTER FUNCTION %s SET search_path = %s',
-            min(subject) OVER (PARTITION BY p.oid), p.oid::regprocedure, coalesce(
+          format('the function of the %s needs a search_path of its own: ALTER %s %s SET search_path = %s',
+            min(subject) OVER (PARTITION BY p.oid), CASE prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END,
+            p.oid::regprocedure, coalesce(
               (SELECT substr(setting, strpos(setting, '=') + 1) FROM pg_db_role_setting, unnest(setconfig) setting
                 WHERE setrole IN (0, '\(Role.owner)'::regrole) AND setting ~* '^search_path='
                   AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
                 ORDER BY setrole DESC, setdatabase DESC LIMIT 1), \(literal(path)))),
           \(Self.namesWithoutSchema)
         FROM used JOIN pg_proc p ON (p.tableoid, p.oid) = (class, id)
-        WHERE prokind = 'f' AND prosqlbody IS NULL AND \(Self.borrowsPath) ORDER BY 2, 1
+        WHERE prokind IN ('f', 'p') AND prosqlbody IS NULL AND \(Self.borrowsPath) ORDER BY 2, 1
         """
     }
 
