@@ -1,21 +1,18 @@
 import ByteText
 import Client
 import Glibc
-package import LocalCluster
+import LocalCluster
 import Platform
 import Terminal
 
 /// A client that never reconnects or retries loses its node, and does not notice.
 extension Demo {
-    /// Starts a proxy for the nodes, and returns its Redis port on 127.0.0.1.
-    package typealias ProxyStart = ([LocalNode]) throws -> Int
-
     /// Before the kill, and again after it.
     private static let increments = 200
     /// The proxy holds a request for 30 s at most.
     private static let timeoutMilliseconds = 40_000
 
-    func loseNodeOfPlainClient(_ startProxy: ProxyStart) throws {
+    func loseNodeOfPlainClient(_ startProxy: ([LocalNode]) throws -> Int) throws {
         let leader = try self.cluster.awaitLeader()
         let port = try startProxy(self.cluster.nodes)
         let client = try RedisClient(host: "127.0.0.1", port: port, timeoutMilliseconds: Self.timeoutMilliseconds)

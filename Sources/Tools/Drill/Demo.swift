@@ -26,7 +26,9 @@ package final class Demo {
     }
 
     /// Whether all promises were kept.
-    package func run(kills: Int, clients: Int, startProxy: ProxyStart) throws -> Bool {
+    ///
+    /// - Parameter startProxy: starts a proxy for the nodes, and returns its Redis port on 127.0.0.1.
+    package func run(kills: Int, clients: Int, startProxy: ([LocalNode]) throws -> Int) throws -> Bool {
         self.say("starting three nodes in \(self.directory)")
         self.cluster = try started(self.directory, nodes: 3, basePort: nil) { _ in }
         self.workload = Workload(clients: clients, on: self.cluster.nodes)

@@ -62,7 +62,7 @@ def test_a_subscriber_gets_what_was_published_while_its_node_was_frozen(cluster,
 
 def test_a_subscriber_whose_messages_are_gone_is_disconnected(cluster, proxy):
     client = proxy.client()
-    node = node_of(client)
+    node = settle(cluster, client, "default")
     ask(client, "SUBSCRIBE", "large")
 
     def overflow():
@@ -71,6 +71,9 @@ def test_a_subscriber_whose_messages_are_gone_is_disconnected(cluster, proxy):
 
     with stopped(proxy.process.pid):
         strike(cluster, "kill", node, overflow)
+        # A node that is behind has not dropped the first message yet, and could still deliver all three.
+        for each in cluster.running:
+            direct(cluster, each).get("anything")
     with pytest.raises(redis.ConnectionError):
         client.connection.read_response(push_request=True)
 

@@ -28,7 +28,9 @@ def add_user(cluster, name):
 class Link:
     def __init__(self, cluster, user, password):
         port = cluster.port(1, "redis")
-        self.connection = redis.Connection(HOST, port, username=user, password=password, retry=Retry(NoBackoff(), 0))
+        self.connection = redis.Connection(
+            HOST, port, username=user, password=password, socket_timeout=TIMEOUT, retry=Retry(NoBackoff(), 0)
+        )
         self.ask(PROXY, "greeting")
 
     def ask(self, *words):
@@ -95,6 +97,7 @@ def test_a_subscriber_cannot_resume_the_messages_of_another_cache(cluster, proxy
     assert b"confidential" not in replies
 
 
+@pytest.mark.long
 def test_a_flood_of_subscriptions_ends_only_its_own_connection(cluster):
     link = Link(cluster, "listener", add_user(cluster, "listener"))
     other = Link(cluster, "default", PASSWORD)
