@@ -81,6 +81,12 @@ final class ScriptedSession {
         self.answer("+OK", space)
     }
 
+    /// The proxy stops.
+    func drain() {
+        self.session.endWaiting(now: self.now)
+        self.endInput()
+    }
+
     func endInput() {
         self.session.endInput(now: self.now)
         self.collect()

@@ -164,6 +164,19 @@ import Testing
         #expect(self.script.isClosed)
     }
 
+    @Test func aStoppingProxyHandsOverTheJobThatAPopHasTaken() {
+        self.script.ask("BRPOP q 0")
+        self.script.answer(":0")
+        self.script.wait(seconds: 1)
+        self.script.drain()
+        self.script.answer("+OK", ScriptedSession.space, ":2")
+        #expect(self.script.sent().suffix(3) == ["attach 7 2 1", "announce 2 2 \(UInt64.max)", "BRPOP q 0"])
+        #expect(!self.script.isClosed)
+        self.script.answer("+job")
+        #expect(self.script.got() == ["+job"])
+        #expect(self.script.isClosed)
+    }
+
     @Test func aFullQueueTakesNoMore() {
         for _ in 0..<1024 { self.script.ask("GET a") }
         #expect(!self.script.session.wantsRequests)

@@ -63,6 +63,9 @@ package struct ProxiedConnection: Sendable {
     /// How long the current request has waited at other nodes. No command waits for longer than a century.
     package var waited: Nanoseconds { .milliseconds(min(self.current?.waitedMilliseconds ?? 0, 3_000_000_000_000)) }
 
+    /// The current request is to get what is there now, and otherwise time out.
+    package var hasWaitedEnough: Bool { self.current?.waitedMilliseconds == ProxyRequest.Announcement.longEnough }
+
     /// Whether any proxy's connection could be left for this reply. It spares all others a look at their connection.
     @inline(__always)
     package static func mayLeave(after outcome: Reply.Outcome, _ bytes: UnsafeRawBufferPointer) -> Bool {

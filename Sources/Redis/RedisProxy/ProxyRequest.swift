@@ -26,6 +26,9 @@ package enum ProxyRequest: Equatable, Sendable {
     case rewatch(keys: [[UInt8]])
 
     package struct Announcement: Equatable, Sendable {
+        /// As `waitedMilliseconds`, it ends every wait, even one without a timeout.
+        package static let longEnough = UInt64.max
+
         /// As in `LaneTicket`. It is 0 for a request that needs no ticket.
         package var number: UInt64
         package var firstAwaited: UInt64

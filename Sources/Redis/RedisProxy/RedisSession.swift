@@ -88,6 +88,8 @@ package struct RedisSession {
     /// Since when no node has served the client.
     private var unservedSince: Instant?
     private var isInputEnded = false
+    /// Blocking commands with a ticket are answered at once, with a job or with nil.
+    private var isWaitingOver = false
 
     package init(login: ProxyLogin, lane: Lane, patience: Nanoseconds = Self.standardPatience) {
         self.gate = LoginGate(login)
@@ -132,6 +134,16 @@ package struct RedisSession {
         self.isInputEnded = true
         if self.mode == .passing { self.effects.append(.endSending) }
         self.advance(now)
+    }
+
+    /// The proxy stops, but its client is still there. A pop that is under way may have taken a job, so closing the
+    /// connection could lose that. The pop is sent again on a new link instead, whose attachment ends the first copy.
+    package mutating func endWaiting(now: Instant) {
+        guard !self.isWaitingOver else { return }
+        self.isWaitingOver = true
+        guard let request = self.requests.lastSent, request.mayTakeJob else { return }
+        self.effects.append(.disconnect)
+        self.linkEnded(now: now)
     }
 
     /// Takes bytes from the link.
@@ -195,12 +207,17 @@ package struct RedisSession {
     private mutating func advance(_ now: Instant) {
         while self.mode == .following, let request = self.requests.firstUnsent, self.begin(request, now) {}
         guard self.mode == .following else { return }
-        if self.isInputEnded, self.requests.all.first.map(self.waitsForKey) ?? true { return self.close() }
+        if self.isInputEnded, self.requests.all.first.map(self.isAbandonedAtEnd) ?? true { return self.close() }
         // An idle client moves too, so that it is closed if the cluster stays away.
         if self.unservedSince != nil { self.openLinkIfDue(now) }
     }
 
     /// A client that has gone must not be handed a job.
+    private func isAbandonedAtEnd(_ request: RequestQueue.Request) -> Bool {
+        let isAnsweredAtOnce = self.isWaitingOver && request.mayTakeJob
+        return self.waitsForKey(request) && !isAnsweredAtOnce
+    }
+
     private func waitsForKey(_ request: RequestQueue.Request) -> Bool { request.handling?.blocks ?? false }
 
     /// Sends or answers the first request that is not under way. Returns false if it has to wait.
@@ -231,9 +248,10 @@ package struct RedisSession {
 
     private mutating func announce(_ request: RequestQueue.Request, as handling: Handling, _ now: Instant) {
         guard handling.retry == .ticketed || handling.blocks else { return }
+        let waited = (now - (request.firstSentAt ?? now)) / 1_000_000
         let announcement = ProxyRequest.Announcement(
             number: handling.retry == .ticketed ? request.number : 0, firstAwaited: self.requests.all[0].number,
-            waitedMilliseconds: (now - (request.firstSentAt ?? now)) / 1_000_000)
+            waitedMilliseconds: self.isWaitingOver ? ProxyRequest.Announcement.longEnough : waited)
         self.effects.append(.send(ProxyRequest.announce(announcement).words))
     }
 

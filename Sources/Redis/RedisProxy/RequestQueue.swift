@@ -16,6 +16,9 @@ struct RequestQueue {
 
         /// Whether it may have taken effect.
         var isInDoubt: Bool { self.handling.map { $0.retry != .free } ?? false }
+
+        /// Whether it was sent as a blocking command with a ticket.
+        var mayTakeJob: Bool { self.handling.map { $0.blocks && $0.retry == .ticketed } ?? false }
     }
 
     /// With more, the proxy stops reading from the client. A single request may be larger.

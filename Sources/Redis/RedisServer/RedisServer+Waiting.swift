@@ -12,7 +12,8 @@ extension RedisServer {
     func noteWaiting(_ connection: RedisConnection, _ kind: RequestKind, _ command: [UInt8]) -> [UInt8]? {
         let now = NIODeadline.now()
         let begun = now - .nanoseconds(Int64(min(connection.proxy?.waited ?? 0, now.uptimeNanoseconds)))
-        guard let waiting = WaitingClients.Waiting(connection.id, kind, command, now: begun) else { return nil }
+        guard var waiting = WaitingClients.Waiting(connection.id, kind, command, now: begun) else { return nil }
+        if connection.proxy?.hasWaitedEnough == true { waiting.end = .timeout }
         let clients = self.clients(besides: connection)
         self.followVersion(clients)
         clients.waiting.append(waiting)

@@ -7,7 +7,7 @@ protocol ProxyClient: AnyObject {
     func tick(now: Instant)
 
     /// The proxy stops. What has arrived is answered, and then the connection ends.
-    func endInput()
+    func drain()
 
     /// The proxy's file was read again. `NodeWatch.access` has the rest of it.
     func replaceLogin(by login: ProxyLogin)

@@ -77,7 +77,7 @@ final class ProxyServer {
         self.whenDrained = promise
         self.loop.scheduleTask(in: Self.longestDrain) { promise.succeed() }
         for listener in self.listeners { listener.close(promise: nil) }
-        for client in self.clients.values { client.endInput() }
+        for client in self.clients.values { client.drain() }
         if self.clients.isEmpty { promise.succeed() }
         return promise.futureResult
     }

@@ -73,8 +73,13 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
         self.carryOut()
     }
 
+    func drain() {
+        self.session.endWaiting(now: .current)
+        self.endInput()
+    }
+
     /// What has arrived is answered, and then the connection ends.
-    func endInput() {
+    private func endInput() {
         self.isInputEnded = true
         self.proceed()
     }

@@ -1,10 +1,12 @@
 """`kintsugi connect --proxy`, and how `kintsugi proxy` starts, reloads and stops."""
 
+import contextlib
 import json
 import re
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -155,6 +157,30 @@ def test_it_starts_without_a_node_reloads_learns_the_others_and_drains(cluster: 
         with waiting:
             assert waiting.makefile("rb").read() == b"+OK\r\n:1\r\n"
         assert proxy.process.wait(TIMEOUT) == 0
+
+
+def test_a_proxy_that_stops_loses_no_job_and_ends_every_wait(file: Path) -> None:
+    jobs = 20_000
+    done: list[bytes] = []
+
+    def work(client: redis.Redis) -> None:
+        with contextlib.suppress(redis.ConnectionError):
+            while job := client.brpop("drained"):
+                done.append(job[1])
+
+    with Proxy(BINARY, file, PROXY_PORT, PASSWORD) as proxy, ThreadPoolExecutor(9) as pool:
+        idle = pool.submit(proxy.client().brpop, "nothing")
+        eventually("the idle worker", lambda: proxy.client().info()["blocked_clients"])
+        proxy.client().lpush("drained", *range(jobs))
+        workers = [pool.submit(work, proxy.client()) for _ in range(8)]
+        eventually("some jobs", lambda: done)
+        proxy.process.terminate()
+        assert proxy.process.wait(TIMEOUT) == 0
+        assert idle.result() is None
+        for worker in workers:
+            worker.result()
+    with Proxy(BINARY, file, PROXY_PORT, PASSWORD) as proxy:
+        assert sorted(map(int, done + proxy.client().lrange("drained", 0, -1))) == list(range(jobs))
 
 
 @pytest.mark.parametrize("flags", [(), ("--tls",)])

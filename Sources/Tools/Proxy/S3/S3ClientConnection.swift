@@ -53,7 +53,7 @@ final class S3ClientConnection: ChannelInboundHandler, ProxyClient {
     func replaceLogin(by login: ProxyLogin) {}
 
     /// A request that has begun is answered, and then the connection ends.
-    func endInput() {
+    func drain() {
         guard !exchange(&self.isEnding, with: true), self.transfer == nil, let channel = self.context?.channel else {
             return
         }
@@ -82,7 +82,7 @@ final class S3ClientConnection: ChannelInboundHandler, ProxyClient {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case ChannelEvent.inputClosed? = event as? ChannelEvent { self.endInput() }
+        if case ChannelEvent.inputClosed? = event as? ChannelEvent { self.drain() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {

@@ -93,7 +93,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
         self.session?.access = access
     }
 
-    func endInput() {
+    func drain() {
         guard self.login == nil else { return self.close() }
         self.session?.drain(now: .current)
         self.carryOut()
