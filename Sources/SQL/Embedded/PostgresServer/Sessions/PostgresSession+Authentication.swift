@@ -10,6 +10,8 @@ extension PostgresSession {
     /// The shared password logs in under any name, as the user `default`. Without one, only users are asked for a password.
     func authenticate() throws {
         let (authenticator, password) = (self.server.options.authenticator, self.server.options.password)
+        // A table that is loaded during the exchange comes too late: the client has then been given the wrong salt.
+        let wasLoaded = authenticator.isLoaded
         let account = authenticator.table[self.user]
         guard password != nil || account != nil else { return }
         let failure = PostgresError("28P01", "password authentication failed for user \"\(self.user)\"")
@@ -61,7 +63,8 @@ extension PostgresSession {
         let delay = authenticator.delay(
             ofLogin: self.user, from: self.stream.remoteHost, over: "postgres", hasFailed: verifier == nil)
         if delay > 0 { usleep(UInt32(delay) * 1000) }
-        guard verifier == nil ? authenticator.isLoaded : credential == nil || authenticator.isCurrent else {
+        let isDecided = verifier == nil ? wasLoaded : credential == nil || authenticator.isCurrent
+        guard isDecided else {
             throw PostgresError(
                 "57P03", "this node cannot check users just now", hint: "Try again, or use another node.")
         }
