@@ -128,23 +128,24 @@ extension SQLSession {
         #expect(!session.wantsRequests)
     }
 
-    @Test func questionsGetATwentiethOfTheTime() {
+    @Test(arguments: [(100, 100), (150_000, 10)])
+    func questionsAreLimitedByTheirNumberAndSize(answerBytes: Int, perSecond: Int) {
         var budget = QuestionBudget()
-        var spent: Nanoseconds = 0
+        var count = 0
         for tick in 0..<5000 as Range<UInt64> {
-            while budget.takeDeposit(now: at(20 * tick)) {
-                budget.settle(.milliseconds(2))
-                spent += .milliseconds(2)
+            while budget.takeQuestion(now: at(20 * tick)) {
+                budget.settle(answerBytes: answerBytes)
+                count += 1
             }
         }
-        #expect(spent / 1_000_000_000 == 5)
+        #expect(count / 100 == perSecond)
     }
 
     @Test func anyBytesEndALoginWithoutATrap() {
         let valid = PostgresMessage.startup(["user": "app"]) + PostgresMessage(kind: "p", body: [1, 0]).bytes
         for seed in 0..<500 as Range<UInt64> {
             var random = Random(seed: seed)
-            var login = ClientLogin(password: "secret")
+            var login = ClientLogin(passwords: ["secret"])
             login.append(valid.map { random.chance(1, in: 8) ? UInt8(random.below(256)) : $0 })
             var step = login.nextStep()
             while case .reply = step { step = login.nextStep() }

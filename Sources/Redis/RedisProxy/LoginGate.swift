@@ -6,6 +6,8 @@ package struct ProxyLogin: Equatable, Sendable {
     package var user: String?
     /// Nil for a cluster without a password.
     package var password: String?
+    /// The password before the last change. Clients may still give it, and the nodes decide whether it is valid.
+    package var formerPassword: String?
     /// The cache that database 0 stands for. Without one, the node chooses it by the user's rights.
     package var cache: String?
 
@@ -13,6 +15,20 @@ package struct ProxyLogin: Equatable, Sendable {
         self.user = user
         self.password = password
         self.cache = cache
+    }
+
+    /// The login after a reload. It remembers the same user's former password.
+    package func replaced(by successor: ProxyLogin) -> ProxyLogin {
+        guard successor.user == self.user else { return successor }
+        var login = successor
+        login.formerPassword = successor.password == self.password ? self.formerPassword : self.password
+        return login
+    }
+
+    /// Those that a local client may give. There are none for a cluster without a password.
+    package var passwords: [String] {
+        guard let password else { return [] }
+        return [password, self.formerPassword].compactMap { $0 }
     }
 
     /// What follows the greeting on each connection to a node.
@@ -34,10 +50,15 @@ struct LoginGate {
 
     var login: ProxyLogin
     private var hasLoggedIn = false
+    /// It outlasts a `RESET`, because earlier requests may still need a link.
+    private var givenPassword: String?
 
     init(_ login: ProxyLogin) { self.login = login }
 
     var isOpen: Bool { self.hasLoggedIn || self.login.password == nil }
+
+    /// The client's login at a node. It has the client's own password, so a client ends when that one is revoked.
+    var request: RequestWords? { ProxyLogin(user: self.login.user, password: self.givenPassword).request }
 
     mutating func judge(_ words: RequestWords) -> Verdict {
         let name = words[0]
@@ -86,7 +107,9 @@ struct LoginGate {
     private mutating func logIn(user: [UInt8]?, password: [UInt8]) -> Bool {
         let names = ["default", self.login.user ?? "default"].map { Array($0.utf8) }
         let isKnown = user.map { names.contains($0) } ?? true
-        guard let own = self.login.password, areEqualInConstantTime(own.utf8, password), isKnown else { return false }
+        let match = self.login.passwords.first { areEqualInConstantTime($0.utf8, password) }
+        guard let match, isKnown else { return false }
+        self.givenPassword = match
         self.hasLoggedIn = true
         return true
     }

@@ -274,7 +274,7 @@ package struct RedisSession {
         self.link = Link(openedAt: now)
         self.effects.append(.connect)
         self.run(.greeting, ProxyRequest.greeting.words)
-        if let login = self.gate.login.request { self.run(.restoration, login) }
+        if let login = self.gate.request { self.run(.restoration, login) }
         if let cache = self.gate.login.cache { self.run(.restoration, ProxyRequest.home(Array(cache.utf8)).words) }
         for words in self.state.restorationOfSettings { self.run(.restoration, words) }
         self.askForSpace()

@@ -1,7 +1,7 @@
 import Digests
 import PostgresMessages
 
-/// A local client's login at the proxy. The client has to give the proxy's own password, under any name.
+/// A local client's login at the proxy. The client has to give one of the proxy's passwords, under any name.
 package struct ClientLogin: Sendable {
     package enum Step: Equatable {
         case reply([UInt8])
@@ -18,13 +18,16 @@ package struct ClientLogin: Sendable {
     private static let protocolVersion: UInt64 = 3 << 16
     private static let askForPassword = PostgresMessage(kind: "R", body: PostgresMessage.bytes(3))
 
-    private let password: String?
+    /// The session logs in at nodes with the same one.
+    package private(set) var givenPassword: String?
+    private let passwords: [String]
     private var inbox = Inbox()
     /// Nil until the startup packet has come.
     private var parameters: [String: String]?
     private var offersOfEncryption = 0
 
-    package init(password: String?) { self.password = password }
+    /// Without any, the client is asked for none.
+    package init(passwords: [String]) { self.passwords = passwords }
 
     package mutating func append(_ bytes: some Sequence<UInt8>) { self.inbox.append(bytes) }
 
@@ -35,9 +38,10 @@ package struct ClientLogin: Sendable {
                 guard let packet = try self.inbox.takePacket(ofAtMost: Self.maxPacketBytes) else { return nil }
                 return try self.take(packet)
             }
-            if let password {
+            if !self.passwords.isEmpty {
                 guard let message = try self.inbox.takeMessage(ofAtMost: Self.maxPacketBytes) else { return nil }
-                guard message.kind == "p", Self.isProof(message.body, of: password) else {
+                self.givenPassword = self.passwords.first { Self.isProof(message.body, of: $0) }
+                guard message.kind == "p", self.givenPassword != nil else {
                     return Self.refusal(
                         "28P01", "password authentication failed", "Give the password in the proxy's file.")
                 }
@@ -73,7 +77,7 @@ package struct ClientLogin: Sendable {
             let numbers = [Int32(Self.protocolVersion), Int32(extensions.count)].flatMap(PostgresMessage.bytes)
             reply += PostgresMessage(kind: "v", body: numbers + PostgresMessage.strings(extensions)).bytes
         }
-        if self.password != nil { reply += Self.askForPassword.bytes }
+        if !self.passwords.isEmpty { reply += Self.askForPassword.bytes }
         return .reply(reply)
     }
 

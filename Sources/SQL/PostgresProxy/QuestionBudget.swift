@@ -1,16 +1,16 @@
 package import Replication
 
-/// Limits the time that one proxy's servers spend on telling idle sessions' states. A question counts from when it is sent until
-/// it is answered.
+/// Limits the work that one proxy's servers spend on telling idle sessions' states.
+///
+/// It counts questions and their answers' sizes. The time until an answer says little about that work, because most of it
+/// is spent in the network or in a busy machine's queues.
 package struct QuestionBudget: Sendable {
-    /// Questions get a twentieth of the time.
-    private static let share: UInt64 = 20
-    /// After a quiet time, so much may be spent at once.
-    private static let burst = Nanoseconds.milliseconds(250)
-    /// What a question is charged in advance. So only so many can be sent before the first is answered.
-    private static let deposit = Nanoseconds.milliseconds(5)
-    /// A longer question has waited, and not worked.
-    private static let maxCost = Nanoseconds.milliseconds(100)
+    /// A question takes about 0.8 ms of a server's time, so questions get at most 8% of a core.
+    private static let interval = Nanoseconds.milliseconds(10)
+    /// After a quiet time, so many questions may be sent at once.
+    private static let burst: UInt64 = 50
+    /// So much of an answer counts as a further question.
+    private static let bytesPerQuestion = 16 << 10
 
     /// When all that was spent will have been earned again.
     private var evenAt = Instant(nanoseconds: 0)
@@ -18,15 +18,14 @@ package struct QuestionBudget: Sendable {
     package init() {}
 
     /// Returns whether a question may be sent.
-    package mutating func takeDeposit(now: Instant) -> Bool {
-        guard self.evenAt - now < Self.burst * Self.share else { return false }
-        self.evenAt = max(self.evenAt, now) + Self.deposit * Self.share
+    package mutating func takeQuestion(now: Instant) -> Bool {
+        guard self.evenAt - now < Self.burst * Self.interval else { return false }
+        self.evenAt = max(self.evenAt, now) + Self.interval
         return true
     }
 
-    /// Replaces a deposit by the time that its question has taken.
-    package mutating func settle(_ duration: Nanoseconds) {
-        let charged = self.evenAt + min(duration, Self.maxCost) * Self.share
-        self.evenAt = Instant(nanoseconds: charged.nanoseconds - min(charged.nanoseconds, Self.deposit * Self.share))
+    /// Makes later questions wait for what a large answer has cost.
+    package mutating func settle(answerBytes: Int) {
+        self.evenAt = self.evenAt + UInt64(answerBytes / Self.bytesPerQuestion) * Self.interval
     }
 }

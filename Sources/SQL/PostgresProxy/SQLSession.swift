@@ -19,8 +19,8 @@ package struct SQLSession: Sendable {
         /// Closes the link. Nothing more is heard of it.
         case disconnect
         case reply([UInt8])
-        /// A question that `ask` has sent is answered after this time.
-        case settle(Nanoseconds)
+        /// A question that `ask` has sent is answered, with a state of this size.
+        case settle(answerBytes: Int)
         /// Closes the link, and the client after all replies.
         case close
     }
@@ -221,15 +221,14 @@ package struct SQLSession: Sendable {
     private var isIntact: Bool { self.conversation.isBetweenReplies && !self.conversation.endsWithError }
 
     private mutating func take(_ message: ProxyMessage, now: Instant) throws(MessageScanner.Malformed) {
-        let exchange = self.attachment?.exchange
-        switch (message, exchange?.kind) {
+        switch (message, self.attachment?.exchange?.kind) {
         case (.recall, _):
             self.attachment?.isRecalled = true
             // A question that a lock has hindered may succeed now, because the node then waits for locks.
             self.attachment?.wasAsked.forParting = false
         case (.pong, .ping): self.endExchange(with: self.checkpoint)
         case (.answer(let checkpoint), .idleQuestion):
-            self.effects.append(.settle(now - (exchange?.since ?? now)))
+            self.effects.append(.settle(answerBytes: checkpoint?.state.count ?? 0))
             self.endExchange(with: checkpoint)
         case (.answer(nil), .partingQuestion): self.endExchange(with: nil)
         case (.answer(let checkpoint?), .partingQuestion):

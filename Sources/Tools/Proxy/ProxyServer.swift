@@ -45,6 +45,8 @@ final class ProxyServer {
     let nodes: NodeWatch
     let sql = SQLClients()
     let s3 = S3Commons()
+    /// What local clients are checked against.
+    private(set) var login: ProxyLogin
     private let loop: any EventLoop
     var lanes = LanePool(firstID: .random(in: 0...UInt64.max))
     private var listeners: [any Channel] = []
@@ -54,6 +56,7 @@ final class ProxyServer {
 
     init(_ access: ClusterAccess, on loop: any EventLoop, log: @escaping (String) -> Void) {
         self.loop = loop
+        self.login = access.login
         self.nodes = NodeWatch(access, on: loop, log: log)
         self.tick()
     }
@@ -69,7 +72,8 @@ final class ProxyServer {
 
     func reload(_ access: ClusterAccess) {
         self.nodes.replaceAccess(by: access)
-        for client in self.clients.values { client.replaceLogin(by: access.login) }
+        self.login = self.login.replaced(by: access.login)
+        for client in self.clients.values { client.replaceLogin(by: self.login) }
     }
 
     func drain() -> EventLoopFuture<Void> {

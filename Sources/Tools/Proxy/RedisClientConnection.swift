@@ -32,7 +32,7 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
 
     private init(of proxy: ProxyServer) {
         self.proxy = proxy
-        self.session = RedisSession(login: proxy.nodes.access.login, lane: proxy.lanes.take())
+        self.session = RedisSession(login: proxy.login, lane: proxy.lanes.take())
     }
 
     static func serve(_ channel: any Channel, for proxy: ProxyServer) throws -> RedisClientConnection {

@@ -9,12 +9,14 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import psycopg
 import pytest
 import redis
 
 from harness.local import LocalCluster
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy
+from harness.proxy_sql import await_states
 from harness.testing import BINARY, PASSWORD, PORT, PROXY_PORT, refusal, space
 
 
@@ -107,6 +109,49 @@ def test_a_user_has_its_own_rights_until_it_is_removed(cluster: Cluster, tmp_pat
             client.get("key")
         with pytest.raises(redis.AuthenticationError):
             proxy.client().get("key")
+
+
+def test_a_password_is_changed_without_downtime(cluster: Cluster, tmp_path: Path) -> None:
+    file, old = add_user(cluster, "till", "write", tmp_path)
+    space(cluster, "create tills --kind database")
+    cluster.ask("user", "grant", "till", "--space", "tills", "--can", "write")
+
+    def session(password: str) -> psycopg.Connection:
+        return psycopg.connect(host=HOST, port=proxy.postgres_port, dbname="tills", password=password, autocommit=True)
+
+    def is_accepted(password: str) -> bool:
+        with contextlib.suppress(redis.AuthenticationError):
+            return bool(proxy.client(password=password).ping())
+        return False
+
+    with Proxy(BINARY, file, PROXY_PORT, old) as proxy:
+        new = cluster.ask("user", "passwd", "till", "--keep-old")["password"]
+        file.write_text(file.read_text().replace(old, new))
+        proxy.reload()
+        eventually("the new password", lambda: is_accepted(new))
+        clients = {password: proxy.client(password=password) for password in (old, new)}
+        sessions = {password: session(password) for password in (old, new)}
+
+        cluster.ask("user", "passwd", "till", "--drop-old")
+        eventually("the old password to end", lambda: not is_accepted(old))
+        with pytest.raises(redis.RedisError):
+            clients[old].get("key")
+        with pytest.raises(psycopg.OperationalError):
+            sessions[old].execute("select 1")
+        assert clients[new].set("key", "value")
+        assert sessions[new].execute("select 1").fetchone() == (1,)
+
+
+def test_a_users_sessions_wait_for_a_restart_of_all_nodes(cluster: Cluster, tmp_path: Path) -> None:
+    file, password = add_user(cluster, "ledger", "write", tmp_path, "database")
+    with Proxy(BINARY, file, PROXY_PORT, password) as proxy, ThreadPoolExecutor(8) as pool:
+        login = {"host": HOST, "port": proxy.postgres_port, "dbname": "ledger", "password": password}
+        sessions = [psycopg.connect(**login, autocommit=True) for _ in range(8)]
+        await_states(proxy, len(sessions))
+        cluster.kill(*NODES)
+        answers = [pool.submit(session.execute, "select 1") for session in sessions]
+        cluster.start(*NODES)
+        assert [answer.result().fetchone() for answer in answers] == [(1,)] * len(sessions)
 
 
 def test_a_reader_gets_the_nodes_own_refusal(cluster: Cluster, tmp_path: Path) -> None:

@@ -21,6 +21,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
     private let acceptedAt = Instant.current
     private var context: ChannelHandlerContext?
     private var login: ClientLogin?
+    private var givenPassword: String?
     private var session: SQLSession?
     private var cancelRelay: CancelRelay?
     /// The key of a cancel request that is tried again at the next tick.
@@ -38,7 +39,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
 
     private init(of proxy: ProxyServer) {
         self.proxy = proxy
-        self.login = ClientLogin(password: proxy.nodes.access.login.password)
+        self.login = ClientLogin(passwords: proxy.login.passwords)
     }
 
     static func serve(_ channel: any Channel, for proxy: ProxyServer) throws -> SQLClientConnection {
@@ -53,7 +54,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
     private var access: SQLAccess {
         let access = self.proxy.nodes.access
         return SQLAccess(
-            user: access.login.user, password: access.login.password, database: access.file.spaces[.postgres])
+            user: access.login.user, password: self.givenPassword, database: access.file.spaces[.postgres])
     }
 
     // MARK: From the proxy
@@ -136,6 +137,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
             self.close()
         case .cancel(let key): self.relayCancel(of: key)
         case .begin(let parameters, let rest):
+            self.givenPassword = self.login?.givenPassword
             let secret = (0..<SQLSession.secretBytes).map { _ in UInt8.random(in: .min ... .max) }
             self.session = SQLSession(
                 parameters: parameters, access: self.access, saltedPasswords: self.proxy.sql.saltedPasswords,
@@ -196,7 +198,7 @@ final class SQLClientConnection: ChannelInboundHandler, NodeLinkDelegate, ProxyC
             case .endSending: self.link?.endSending()
             case .disconnect: self.dropLink()
             case .reply(let bytes): self.output.writeBytes(bytes)
-            case .settle(let duration): self.proxy.sql.budget.settle(duration)
+            case .settle(let bytes): self.proxy.sql.budget.settle(answerBytes: bytes)
             case .close: return self.close()
             }
         }

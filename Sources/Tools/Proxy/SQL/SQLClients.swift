@@ -15,7 +15,7 @@ final class SQLClients {
     func tick(now: Instant) {
         let idle = self.byKey.values.compactMap { client in client.awaitsQuestion(now: now).map { (client, $0) } }
         for (client, _) in idle.sorted(by: { $0.1 < $1.1 }) {
-            guard self.budget.takeDeposit(now: now) else { return }
+            guard self.budget.takeQuestion(now: now) else { return }
             client.ask(now: now)
         }
     }
