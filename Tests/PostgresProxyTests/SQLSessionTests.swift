@@ -97,7 +97,10 @@ extension SQLSession {
         #expect(session.takeFarewell() == "57P05")
     }
 
-    @Test(arguments: [(ProxyMessage.Server.primary, false, false), (.primary, true, true), (.other, true, false)])
+    @Test(arguments: [
+        (ProxyMessage.Server.primary, false, false), (.primary, true, true), (.other, true, false),
+        (.embedded, false, false), (.embedded, true, true),
+    ])
     func aBusySessionStaysWhileItsServerMayLive(server: ProxyMessage.Server, hasOtherLeader: Bool, isClosed: Bool) {
         var session = self.attached(to: server)
         session.clientSent(query, now: at(0))

@@ -50,6 +50,18 @@ struct Handling: Equatable {
         words[0].spells("subscribe") && words.contains { $0.elementsEqual("__redis__:invalidate".utf8) }
     }
 
+    /// An `XREAD` with the arguments of its node's `command`. Nil if that cannot stand for it.
+    static func settling(_ words: RequestWords, as command: [UInt8]) -> RequestWords? {
+        // The reply to `+` may be the very entry whose ID the node has put in its place.
+        guard words[0].spells("xread"), !words.contains(where: { $0.spells("+") }) else { return nil }
+        return command.withUnsafeBytes { bytes -> RequestWords? in
+            guard var reader = CommandReader(bytes), reader.id == .xread else { return nil }
+            var settled = [words[0]]
+            while let word = reader.next() { settled.append(Array(word)) }
+            return settled.count == words.count ? settled : nil
+        }
+    }
+
     /// Nil for a request that gives its connection a state which cannot move to another node.
     static func of(_ words: RequestWords, in state: ConnectionState) -> Handling? {
         let spec = words[0].withUnsafeBytes { CommandTable.spec(named: $0) }

@@ -105,7 +105,8 @@ struct LoginGate {
     }
 
     private mutating func logIn(user: [UInt8]?, password: [UInt8]) -> Bool {
-        let names = ["default", self.login.user ?? "default"].map { Array($0.utf8) }
+        // redis-cli sends an empty name for a URL that has none.
+        let names = ["", "default", self.login.user ?? "default"].map { Array($0.utf8) }
         let isKnown = user.map { names.contains($0) } ?? true
         let match = self.login.passwords.first { areEqualInConstantTime($0.utf8, password) }
         guard let match, isKnown else { return false }

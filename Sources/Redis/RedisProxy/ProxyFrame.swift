@@ -13,6 +13,8 @@ package enum ProxyFrame: Equatable, Sendable {
     case messages([UInt8], through: MessagePosition)
     /// What follows may show the shard's log up to this entry, which a change of primary could still lose.
     case progress(ShardPosition)
+    /// The `XREAD` that waits, as a command of the cache, with the ID for which each `$` stands.
+    case settled([UInt8])
 
     static let marker = UInt8(ascii: "@")
 
@@ -22,6 +24,7 @@ package enum ProxyFrame: Equatable, Sendable {
         case .push(let bytes): Self.encode("p", [], bytes)
         case .messages(let bytes, let position): Self.encode("m", position.numbers, bytes)
         case .progress(let position): Self.encode("l", position.numbers, [])
+        case .settled(let command): Self.encode("s", [], command)
         }
     }
 
@@ -32,6 +35,7 @@ package enum ProxyFrame: Equatable, Sendable {
         switch contents.popFirst().map({ Unicode.Scalar($0) }) {
         case "c": self = .confirmations(Array(contents))
         case "p": self = .push(Array(contents))
+        case "s": self = .settled(Array(contents))
         case "m":
             guard let numbers = Self.take(MessagePosition.numberCount, from: &contents) else { return nil }
             self = .messages(Array(contents), through: MessagePosition(numbers: numbers))

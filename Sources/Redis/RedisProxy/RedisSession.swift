@@ -325,8 +325,17 @@ package struct RedisSession {
             self.state.subscriptions.note(position)
             if !pushes.isEmpty { self.effects.append(.reply(pushes)) }
         case .progress(let position): self.history.note(position)
+        case .settled(let command): self.settleStreamRead(as: command)
         case nil: throw ReplyScanner.Malformed()
         }
+    }
+
+    /// Once `$` has become an ID, any node can go on waiting for the entries after it.
+    private mutating func settleStreamRead(as command: [UInt8]) {
+        guard let request = self.requests.lastSent, let words = Handling.settling(request.words, as: command),
+            let handling = Handling.of(words, in: self.state)
+        else { return }
+        self.requests.replaceLastSent(by: words, handling)
     }
 
     private mutating func take(reply: [UInt8], _ now: Instant) {
@@ -370,7 +379,7 @@ package struct RedisSession {
     }
 
     package static func explain(refusedGreeting reply: [UInt8]) -> String {
-        "the node does not accept a proxy, which needs all nodes upgraded to 0.10.0 or later. It says: \(reply.replyText)"
+        "the node says: \(reply.replyText). If it is of an earlier release, a proxy needs all nodes upgraded to 0.10.0"
     }
 
     private mutating func enter(_ space: SpaceMark?) {

@@ -5,7 +5,7 @@ import Replication
 /// A client's requests that have no reply yet, oldest first. The first few are under way on the present link.
 struct RequestQueue {
     struct Request {
-        let verdict: LoginGate.Verdict
+        fileprivate(set) var verdict: LoginGate.Verdict
         let number: UInt64
         /// How it was sent last; nil if it never was.
         fileprivate(set) var handling: Handling?
@@ -67,6 +67,14 @@ struct RequestQueue {
         if self.all[self.sentCount].firstSentAt == nil { self.all[self.sentCount].firstSentAt = now }
         self.sentCount += 1
         if handling.order == .read { self.sentReads += 1 }
+    }
+
+    /// - Precondition: the new handling has the same order.
+    mutating func replaceLastSent(by words: RequestWords, _ handling: Handling) {
+        let last = self.sentCount - 1
+        self.bytes += words.heldBytes - self.all[last].words.heldBytes
+        self.all[last].verdict = .forward(words)
+        self.all[last].handling = handling
     }
 
     /// The link is gone.

@@ -74,7 +74,10 @@ extension RedisServer {
                 connection.port != .cluster || self.isMaster(of: key.key, in: clients.space)
             }
         case .slow, .invalidated, .scriptRead, .numberedMessage, .messageCount: break
-        case .settled(let command): clients.waiting.settle(client, command)
+        case .settled(let command):
+            guard clients.waiting.clients[client] != nil else { return }
+            clients.waiting.settle(client, command)
+            self.connections[client]?.send(ProxyFrame.settled(command))
         case .ready(let key): self.wake(key, clients)
         case .vanished(let key): self.streamVanished(key, clients)
         case .line(let notice): self.hear(notice, clients)

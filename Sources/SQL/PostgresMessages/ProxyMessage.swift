@@ -4,10 +4,12 @@ package enum ProxyMessage: Equatable, Sendable {
     package enum Server: Int, Sendable {
         /// This node's stock PostgreSQL, as the primary. The session ends with that role.
         case primary
-        /// A server whose sessions do not depend on this node's being the leader.
+        /// A stock server whose sessions do not depend on this node's being the leader.
         case other
         /// The empty database `postgres`.
         case lobby
+        /// The node's embedded database. The session may outlive a change of leader, but not its node.
+        case embedded
     }
 
     /// The state of a session that is at rest. It holds until the client sends more.

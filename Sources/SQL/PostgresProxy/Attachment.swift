@@ -16,6 +16,8 @@ struct Attachment: Sendable {
     private static let patienceForAnswer = Nanoseconds.seconds(3)
     /// For a silent node whose server may have kept its role, if leaving it would close the session.
     private static let patienceForNode = Nanoseconds.seconds(10)
+    /// The same for the embedded database, whose server is the silent node itself. A stock primary gets as long.
+    private static let patienceForEmbedded = Nanoseconds.milliseconds(1500)
     private static let patienceForLeader = Nanoseconds.seconds(25)
 
     let server: ProxyMessage.Server
@@ -43,6 +45,11 @@ struct Attachment: Sendable {
         }
         guard outlook.isSuspected else { return false }
         guard outlook.hasOtherLeader else { return outlook.silence >= Self.patienceForLeader }
-        return canResume || self.server == .primary || outlook.silence >= Self.patienceForNode
+        guard !canResume else { return true }
+        switch self.server {
+        case .primary: return true
+        case .embedded: return outlook.silence >= Self.patienceForEmbedded
+        case .other, .lobby: return outlook.silence >= Self.patienceForNode
+        }
     }
 }

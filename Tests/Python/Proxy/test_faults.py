@@ -8,11 +8,12 @@ from random import Random
 from typing import Any
 
 import pytest
+import redis
 
-from harness.nodes import NODES, TIMEOUT, Cluster, eventually
+from harness.nodes import HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy, strike
 from harness.sickness import stopped
-from harness.testing import space
+from harness.testing import PASSWORD, space
 
 # A worker that has this job stops, and so does the subscriber at this message.
 LAST_JOB = b"last"
@@ -168,6 +169,23 @@ def test_a_write_in_a_frozen_nodes_socket_does_not_run_again_when_it_wakes(clust
         assert client.incr("counter") == 2
     eventually("the node to be up", cluster.is_up)
     assert client.incr("counter") == 3
+
+
+def test_a_reader_at_a_streams_end_misses_nothing_when_its_node_fails(cluster: Cluster, proxy: Proxy) -> None:
+    client = proxy.client(db=4)
+    client.xadd("events", {"old": 1})
+    node = used_node(cluster, proxy)
+    other = redis.Redis(HOST, cluster.port(node % len(NODES) + 1, "redis"), db=4, password=PASSWORD)
+    with ThreadPoolExecutor() as pool:
+        read = pool.submit(proxy.client(db=4, protocol=2).xread, {"events": "$"}, block=0)
+        eventually("the reader to wait", lambda: client.info()["blocked_clients"])
+        # This read follows the reader's first attempt.
+        client.xlen("events")
+        with stopped(proxy.process.pid):
+            cluster.kill(node)
+            added = other.xadd("events", {"new": 1})
+        cluster.start(node)
+        assert read.result(TIMEOUT) == [[b"events", [(added, {b"new": b"1"})]]]
 
 
 def test_a_blocking_pop_times_out(proxy: Proxy) -> None:

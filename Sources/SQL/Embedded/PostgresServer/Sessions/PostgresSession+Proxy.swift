@@ -31,7 +31,7 @@ extension PostgresSession {
     func welcomeProxy(to database: Database) {
         guard self.proxy != nil else { return }
         self.proxy?.history = self.server.databases.history(of: database)?.identity
-        self.out.raw(ProxyMessage.welcome(database.takesWrites ? .other : .lobby).bytes)
+        self.out.raw(ProxyMessage.welcome(database.takesWrites ? .embedded : .lobby).bytes)
     }
 
     /// Returns the recall once, when the node stops or its copy is to go. A session with a lock may stay at such a copy.
