@@ -1,10 +1,12 @@
 """`kintsugi proxy` as a process, and the clients of an application that never retries."""
 
+import os
 import re
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Self
 from urllib.error import HTTPError
@@ -80,6 +82,13 @@ class Proxy:
     def metric(self, name: str) -> int:
         lines = self.get("/metrics")[1].splitlines()
         return next(int(line.split()[1]) for line in lines if line.startswith(f"kintsugi_proxy_{name} "))
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """The block begins when all threads have stopped. On a busy machine, they go on for a while after the signal."""
+        with stopped(self.process.pid):
+            os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            yield
 
     def reload(self) -> None:
         self.process.send_signal(signal.SIGHUP)

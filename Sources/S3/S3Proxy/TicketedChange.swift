@@ -39,6 +39,10 @@ package struct TicketedChange {
     /// The next step, if an earlier attempt has taken it. What the node has read for it may be gone by now.
     package var recalledStep: KeptStep? { self.recalled.dropFirst(self.stepsTaken).first }
 
+    /// To be called before `begin` if the request creates a bucket. In the lane of an existing bucket, no attempt can have
+    /// done that. So if the proxy has taken the lane of a bucket that is dropped by now, it may begin again.
+    package mutating func noteCreationInLane() { self.mayHaveRunBefore = self.ticket.finishesCreation }
+
     /// For any request but the creation of a bucket outside a lane.
     ///
     /// - Parameter bucket: the one that has the request's name now.

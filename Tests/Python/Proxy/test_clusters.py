@@ -13,7 +13,6 @@ import redis
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.proxy import Proxy
 from harness.proxy_sql import Database, await_states
-from harness.sickness import stopped
 from harness.testing import BINARY, PORT, PROXY_PORT, run
 
 
@@ -98,7 +97,7 @@ def test_a_recovered_cluster_is_another_history(tmp_path):
             client = proxy.client()
             assert client.incr("counter") == 1
             assert redis.Redis(HOST, cluster.port(1, "redis")).get("counter") == b"1"
-            with stopped(proxy.process.pid):
+            with proxy.suspended():
                 cluster.stop(*NODES)
                 assert run("recover", "--dir", tmp_path / "new", "--survivors", cluster.data(1))[0] == 0
             serve = [BINARY, "serve", "--dir", tmp_path / "new", "--redis-listen", cluster.address(1, "redis")]
@@ -121,7 +120,7 @@ def test_an_sql_session_does_not_go_on_in_a_recovered_cluster(tmp_path):
             session.execute("insert into t values (1)")
             await_states(proxy, 1)
             assert database.run("select id from t", 1) == [1]
-            with stopped(proxy.process.pid):
+            with proxy.suspended():
                 cluster.kill(*NODES)
                 assert run("recover", "--dir", tmp_path / "new", "--survivors", cluster.data(1))[0] == 0
             ports = [f"--{name}-listen={cluster.address(1, name)}" for name in ("redis", "postgres")]

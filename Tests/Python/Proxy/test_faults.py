@@ -181,7 +181,7 @@ def test_a_reader_at_a_streams_end_misses_nothing_when_its_node_fails(cluster: C
         eventually("the reader to wait", lambda: client.info()["blocked_clients"])
         # This read follows the reader's first attempt.
         client.xlen("events")
-        with stopped(proxy.process.pid):
+        with proxy.suspended():
             cluster.kill(node)
             added = other.xadd("events", {"new": 1})
         cluster.start(node)

@@ -45,7 +45,7 @@ def test_a_subscriber_gets_what_was_published_while_its_node_was_frozen(cluster,
     publisher = direct(cluster, node % 3 + 1, database)
     # The proxy is frozen too, so that it cannot move before the messages are published.
     with stopped(cluster.pid(node)):
-        with stopped(proxy.process.pid):
+        with proxy.suspended():
             publisher.publish("old", "unwanted")
             publisher.publish("news", "one")
             publisher.spublish("shard", "two")
@@ -69,7 +69,7 @@ def test_a_subscriber_whose_messages_are_gone_is_disconnected(cluster, proxy):
         for _ in range(3):
             direct(cluster, node % 3 + 1).publish("large", bytes(4 << 20))
 
-    with stopped(proxy.process.pid):
+    with proxy.suspended():
         strike(cluster, "kill", node, overflow)
         # A node that is behind has not dropped the first message yet, and could still deliver all three.
         for each in cluster.running:
@@ -117,7 +117,7 @@ def test_database_0_is_the_files_cache_until_that_is_replaced(cluster, tmp_path)
         assert client.get("where") == direct(cluster, 1, number).get("where") == b"shop"
         assert direct(cluster, 1).get("where") is None
 
-        with stopped(proxy.process.pid):
+        with proxy.suspended():
             cluster.ask("space", "drop", "shop", "--yes")
             space(cluster, "create shop")
         with pytest.raises(redis.RedisError):

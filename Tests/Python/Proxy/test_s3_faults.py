@@ -5,6 +5,7 @@ import http.client
 import signal
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
@@ -12,6 +13,7 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
+from harness.proxy import strike
 from harness.sickness import stopped
 from harness.testing import s3_client, space
 
@@ -55,20 +57,6 @@ def leader(cluster, bucket):
         return next(each.get("leader") for each in cluster.ask("space", "list")["spaces"] if each["name"] == bucket)
 
     return eventually("a leader", find)
-
-
-def strike(cluster, fault, node, meanwhile):
-    if fault == "freeze":
-        with stopped(cluster.pid(node)):
-            meanwhile()
-        eventually("the node to be up", cluster.is_up)
-        return
-    if fault == "kill":
-        cluster.kill(node)
-    else:
-        cluster.stop(node)
-    meanwhile()
-    cluster.start(node)
 
 
 class Application:
@@ -200,6 +188,22 @@ def test_a_put_in_a_frozen_nodes_socket_does_not_run_when_it_wakes(cluster, s3):
         version = s3.put_object(**target, Body=b"later")["VersionId"]
     eventually("the node to be up", cluster.is_up)
     assert history(s3, "frozen", "key") == ([version], [marker])
+
+
+def test_a_dropped_bucket_is_created_again_while_a_node_fails(cluster, s3):
+    s3.create_bucket(Bucket="again")
+    # This leaves the proxy with a lane of the dropped bucket.
+    s3.delete_bucket(Bucket="again")
+
+    def first_choice():
+        with pytest.raises(ClientError) as missing:
+            s3.head_bucket(Bucket="again")
+        return serving_node(missing.value.response)
+
+    # The proxy prefers the dropped bucket's leader for a second.
+    time.sleep(2)
+    strike(cluster, "freeze", first_choice(), lambda: s3.create_bucket(Bucket="again"))
+    s3.head_bucket(Bucket="again")
 
 
 def test_a_download_goes_on_in_its_version_or_is_cut_off(cluster, s3):

@@ -84,7 +84,10 @@ extension Exchange {
     func beginChange(_ operation: Operation, in bucket: Bucket?) async throws -> Bool {
         guard let proxy, let ticket = proxy.change?.ticket else { return true }
         guard proxy.has(.write, in: bucket) else { throw S3Error.accessDenied }
-        if operation == .createBucket, case .outside = ticket.lane { return true }
+        if operation == .createBucket {
+            if case .outside = ticket.lane { return true }
+            self.proxy?.change?.noteCreationInLane()
+        }
 
         let mark = try await self.mark(of: bucket, expectedIn: ticket.lane)
         if operation == .deleteBucket, bucket == nil, ticket.attempt > 1, case .inBucket = ticket.lane,
