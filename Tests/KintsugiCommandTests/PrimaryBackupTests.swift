@@ -103,9 +103,11 @@ struct PrimaryBackupTests {
             try psql(backups[0], "create table t(id int primary key, v text); insert into t values (1, 'old')").code
                 == 0)
         let pids = try (backups + [primary]).map { "\(try #require(cluster.pids[$0]))" }
+        // On a busy machine, a process's threads go on for a while after the signal.
+        let awaitStop = "while grep -qv ') T ' /proc/\(pids[0])/task/*/stat /proc/\(pids[1])/task/*/stat; do :; done"
         _ = try psql(
             primary, "begin", "update t set v = 'new'", "insert into t values (2, 'more')",
-            "\\! kill -STOP \(pids[0]) \(pids[1]); (sleep 1; kill -KILL \(pids[0]) \(pids[1]); sleep 1; kill -KILL \(pids[2])) &",
+            "\\! kill -STOP \(pids[0]) \(pids[1]); \(awaitStop); (sleep 1; kill -KILL \(pids[0]) \(pids[1]); sleep 1; kill -KILL \(pids[2])) &",
             "commit")
         // By hand, as `cluster restart` waits until its node serves, which takes two.
         let second = Process()
