@@ -102,6 +102,9 @@ package struct RedisSession {
 
     /// The name of the client's cache, if it is known.
     package var cacheName: String? { self.history.current?.name ?? self.gate.login.cache }
+    /// Whether the next link goes to the cache's leader. If links keep ending, the nodes are tried in turn instead, because
+    /// only one of them may be able to vouch for all that the client has seen.
+    package var prefersLeader: Bool { !self.retries.keepsFailing }
     /// The number of the oldest request without a reply.
     package var firstAwaited: UInt64? { self.requests.all.first?.number }
 
@@ -431,7 +434,9 @@ package struct RedisSession {
     }
 
     private mutating func closeLink() {
-        if self.link.take() != nil { self.effects.append(.disconnect) }
+        guard self.link.take() != nil else { return }
+        self.effects.append(.disconnect)
+        self.retries = RetryPace()
     }
 
     private mutating func close() {

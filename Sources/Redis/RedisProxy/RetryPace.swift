@@ -10,6 +10,9 @@ struct RetryPace {
     private var pause: Nanoseconds = 0
     private var nextAt = Instant(nanoseconds: 0)
 
+    /// Three links in a row have ended.
+    var keepsFailing: Bool { self.pause > 2 * Self.firstPause }
+
     func isDue(_ now: Instant) -> Bool { now >= self.nextAt }
 
     mutating func noteEnd(ofLinkOpenedAt opened: Instant, now: Instant) {

@@ -203,7 +203,7 @@ final class RedisClientConnection: ChannelInboundHandler, NodeLinkDelegate, Prox
     private func openLink() {
         let nodes = self.proxy.nodes
         let leader = self.session.cacheName.flatMap(nodes.leader(of:))
-        let node = nodes.choice.node(after: self.lastNode, preferring: leader)
+        let node = nodes.choice.node(after: self.lastNode, preferring: self.session.prefersLeader ? leader : nil)
         self.trail.noteLink(to: node, by: nodes.choice)
         if self.lastNode != nil { self.proxy.noteMove() }
         self.lastNode = node

@@ -154,7 +154,8 @@ final class SimulatedProxy: WorldPart {
     // MARK: Links
 
     private func openLink(for client: Client) {
-        let node = self.nodes[self.choice.node(after: client.lastNode, preferring: self.leader)]
+        let preferred = client.session.prefersLeader ? self.leader : nil
+        let node = self.nodes[self.choice.node(after: client.lastNode, preferring: preferred)]
         client.trail.noteLink(to: node.index, by: self.choice)
         if client.lastNode != nil { self.world.counts.proxy.moves += 1 }
         let link = Link(to: node, for: client)
