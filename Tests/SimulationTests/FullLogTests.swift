@@ -148,12 +148,13 @@ import Testing
         let noWatchedKeys: [UInt8] = [0, 0, 0, 0]
         let began = cluster.now
         cluster.submit(.write, 1, CommandCoding.encode(.exec, [noWatchedKeys] + increments), 8)
-        #expect(cluster.run(.seconds(60)) { cluster.replies[8]?.first?.hasSuffix(":40000\r\n") == true })
+        #expect(cluster.run(.seconds(60)) { cluster.cores[1]!.appliedIndex(of: .default)! > before })
         #expect(cluster.now - began > .seconds(3), "it outlasts the patience of a full log")
         for case .checkpointBegun(.default, let index) in cluster.events.dropFirst(earlierEvents).map(\.event) {
             #expect(index > before)
         }
         #expect(cluster.run(.seconds(10)) { cluster.cores[1]!.inspect(.default)!.logBytes < Self.limit / 2 })
+        #expect(cluster.value(1, "counter") == "$5\r\n40000\r\n")
     }
 
     @Test func aWriteThatFillsTheLogHoldsUpNoOther() {
