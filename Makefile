@@ -57,7 +57,7 @@ SUBMAKE := $(MAKE) --no-print-directory
 .PHONY: help check test long demo build install setup lint format clean package release workflows docs example containers
 .PHONY: quick-build test-setup check-swift check-python check-quick-python
 .PHONY: coverage debug-build test-build tested-build units processes simulation seeds console backups postgres differential fuzz fuzz-ports
-.PHONY: apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers scale figures
+.PHONY: applications apps clients drill drill-broken rot kills alter eviction soak ledger-soak postgres-soak leases pauses zones upgrade bench bars peers scale figures
 
 help:
 	@echo "make check        lint and test the modules with uncommitted changes, or with changes SINCE=COMMIT"
@@ -99,6 +99,7 @@ help:
 	@echo "  zones           grow a cluster under load from 3 to 9 nodes, kill a zone, and shrink it to 5"
 	@echo "  soak            meet every kind with every fault, and check the verdict (STRATEGY, MINUTES; needs root)"
 	@echo "  ledger-soak     compare the ledger with 100 short faults under each strategy (STRATEGY, COUNT; needs root)"
+	@echo "  applications    take Gitea, Wagtail, MediaWiki and Redmine through faults (ONLY, ROUTES, FAULTS, RATE; needs root)"
 	@echo "  apps            run Celery, RQ and others while nodes are killed (SECONDS=600: ten minutes each)"
 	@echo "  clients         kill the node of each Sentinel, Cluster, SQL and S3 client 10 times (FAULT=silent, cut-off)"
 	@echo "  upgrade         test a rolling upgrade under load (FROM=commit or binary)"
@@ -163,6 +164,16 @@ else
 demo: $(NEEDS_FAST)
 	@'$(FAST_PROGRAM)' demo $(if $(STAY),--stay)
 endif
+
+applications: $(NEEDS_FAST) $(PYTHON)
+	@tools/setup.sh package
+	@tools/setup.sh applications
+	@test -x .build/applications/wagtail/bin/python || python3 -m venv .build/applications/wagtail
+	@.build/applications/wagtail/bin/pip install --quiet --disable-pip-version-check --requirement tools/applications/requirements.txt
+	PYTHONPATH=Benchmarks:tools:tools/upgrade $(PYTHON) -B -m applications --kintsugi '$(FAST_PROGRAM)' \
+		--from '$(or $(FROM),$(LAST_RELEASE))' $(if $(FROM_BUILD),--from-build '$(FROM_BUILD)') \
+		$(if $(ONLY),--applications $(ONLY)) $(if $(ROUTES),--routes $(ROUTES)) $(if $(FAULTS),--faults $(FAULTS)) \
+		--rate $(or $(RATE),1) --rounds $(or $(ROUNDS),1)
 
 # The frameworks have a Python of their own, outside the system's; arq wants an older redis-py than the others.
 apps: $(NEEDS_FAST)
@@ -305,7 +316,8 @@ stage-simulation: stage-test-build
 SLOW_STAGES := slow-backups slow-postgres slow-mounts slow-scripts
 SWEEP_STAGES := sweeps-1 sweeps-2 sweeps-3
 LONG_STAGES := $(SLOW_STAGES) $(SWEEP_STAGES) systemd newer-postgres seeds differential fuzz fuzz-ports drill drill-broken rot alter leases pauses \
-	eviction zones $(foreach soak,kills soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) apps clients upgrade example docs
+	eviction zones $(foreach soak,kills soak ledger-soak postgres-soak,$(STRATEGIES:%=$(soak)-%)) applications apps \
+	clients upgrade example docs
 long-upgrade: export FROM ?= $(LAST_RELEASE)
 long-%:
 	@$(STAGES) $(LOGS) run $* $(SUBMAKE) $*

@@ -6,6 +6,7 @@
 #   python       what a virtual environment needs
 #   clients      the client libraries of `make clients`
 #   apps         the frameworks of `make apps`
+#   applications the applications of `make applications`, and what their hosts need
 #   frameworks   Django, Rails, and the connection pools of Python and Java
 #   systemd      a guest that runs systemd and an NFS server
 #   figures      the peers and load generators of `make figures`
@@ -70,6 +71,18 @@ elif [ "${1:-}" = clients ]; then
     node-redis iproute2 nftables
 elif [ "${1:-}" = apps ]; then
   need python3-venv ruby-sidekiq ruby-railties php-cli php-redis php-illuminate-{cache,queue,redis}
+elif [ "${1:-}" = applications ]; then
+  need python3-venv mediawiki php-cli php-pgsql php-redis redmine redmine-pgsql ruby-redis puma
+  need_programs git:git ip:iproute2 nft:nftables keepalived:keepalived openssl:openssl
+  need_postgres
+  if printf '%s\n' "${missing[@]}" | grep -qx redmine; then
+    # Otherwise the package creates a database in the system's PostgreSQL.
+    echo 'redmine redmine/instances/default/dbconfig-install boolean false' | "${root[@]}" debconf-set-selections
+  fi
+  if ! need_conda applications/gitea gitea gitea=1.25; then
+    echo "setup: could not install Gitea from conda-forge, which needs micromamba" >&2
+    exit 1
+  fi
 elif [ "${1:-}" = frameworks ]; then
   need python3-django python3-psycopg2 ruby-railties ruby-activerecord ruby-pg python3-psycopg \
     python3-psycopg-pool default-jdk-headless libhikaricp-java libpostgresql-jdbc-java
@@ -116,6 +129,9 @@ for server in redis-server prometheus haproxy postgresql nfs-kernel-server patro
     "${root[@]}" service $server stop >/dev/null 2>&1 || true
   fi
 done
+if printf '%s\n' "${missing[@]}" | grep -qx mediawiki; then
+  "${root[@]}" service apache2 stop >/dev/null 2>&1 || true
+fi
 if printf '%s\n' "${missing[@]}" | grep -qx etcd-server; then
   "${root[@]}" service etcd stop >/dev/null 2>&1 || true
 fi

@@ -91,6 +91,17 @@ def own_network(mtu: int = 1500) -> Iterator[None]:
             _call_libc("setns", usual.fileno(), CLONE_NEWNET)
 
 
+@contextlib.contextmanager
+def network_of(namespace: Path) -> Iterator[None]:
+    """This thread and its children are in an existing network."""
+    with Path("/proc/thread-self/ns/net").open() as usual, namespace.open() as other:
+        _call_libc("setns", other.fileno(), CLONE_NEWNET)
+        try:
+            yield
+        finally:
+            _call_libc("setns", usual.fileno(), CLONE_NEWNET)
+
+
 def _make_network() -> None:
     Path("/run/netns").mkdir(exist_ok=True)
     run("mount", "-t", "tmpfs", "none", "/run/netns")

@@ -1,0 +1,1 @@
+"""Unchanged applications on three hosts, under faults. `make applications` runs them."""
