@@ -1,8 +1,8 @@
 """Runs unchanged applications on three hosts through faults, and prints what their users saw. Needs root.
 
 It fails if an acknowledged item is lost, a row names a missing file, a worker stays deaf, or an application needs a
-restart. Through the proxy, it also fails if a job is lost or repeated, or if an action fails without the sudden loss of
-PostgreSQL's primary.
+restart. Through the proxy, it also fails if a job is lost or repeated, or if an action fails at a planned stop or at the
+loss of a node that is not PostgreSQL's primary.
 """
 
 import argparse

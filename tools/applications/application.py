@@ -21,7 +21,7 @@ PROGRAMS = ROOT / ".build/applications"
 PORT = 8000
 # A user gives up on a request after so many seconds.
 REQUEST_TIMEOUT = 60
-FILE_BYTES = 20_000
+FILE_BYTES = 4000
 # Of the applications' own administrators, who exist only within the run's network.
 ADMINISTRATOR = "editor"
 PASSWORD = "only-for-this-run-1"
@@ -41,6 +41,7 @@ class Application(ABC):
 
     name: ClassVar[str]
     kinds: ClassVar[Sequence[str]] = ("postgres", "cache", "files")
+    has_movable_sessions: ClassVar[bool] = True
     # A page that needs no login.
     front_page: ClassVar[str]
 
@@ -51,6 +52,7 @@ class Application(ABC):
         self.headers: dict[str, str] = {}
         self.cookies: dict[str, str] = {}
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._is_logged_in = False
         folder.mkdir()
 
     @property
@@ -86,11 +88,14 @@ class Application(ABC):
         """None if it has no worker."""
         return None
 
-    def start(self) -> None:
-        self.launch()
+    def await_start(self) -> None:
+        """Logs in only the first time, because a session has to survive upgrades and restores."""
         eventually(f"{self.name} to start", lambda: self.exited() or self._answers())
         if exited := self.exited():
             raise Failure(f"{self.name} does not start: see {self.folder / exited[0]}.log")
+        if not self._is_logged_in:
+            self.log_in()
+            self._is_logged_in = True
 
     def _answers(self) -> bool:
         with contextlib.suppress(requests.ConnectionError):

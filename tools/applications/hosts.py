@@ -120,7 +120,8 @@ def fresh_site(folder: Path, package: Path, has_floating_address: bool) -> Itera
     """The hosts have the package, but no cluster yet. Meanwhile this thread and its children are on their network."""
     command = [ROOT / "tools/manual/hosts.sh", folder, package]
     with contextlib.ExitStack() as stack:
-        hosts = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
+        # In a session of their own, they outlive Ctrl-C until their logs are kept.
+        hosts = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True))
         stack.callback(hosts.terminate)
         if not hosts.stdout or not hosts.stdout.readline().startswith(b"ready"):
             raise Failure("could not make the hosts")

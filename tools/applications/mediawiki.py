@@ -27,6 +27,8 @@ class MediaWiki(Application):
 
     name = "mediawiki"
     kinds = ("postgres", "cache")
+    # Each edit takes advisory locks.
+    has_movable_sessions = False
     front_page = "/api.php?action=query&meta=siteinfo&format=json"
 
     def __init__(self, folder: Path, host: str) -> None:
@@ -41,7 +43,10 @@ class MediaWiki(Application):
 
     def environment(self) -> dict[str, str]:
         own = {"MW_CONFIG_FILE": str(self._settings), "PHP_CLI_SERVER_WORKERS": "3"}
-        # It has no settings for these either, but libpq reads them from the environment.
+        # This works around Kintsugi. The installer gives its schema and tables to the user's own role, which a writer's
+        # usual role `kintsugi_owner` can neither do nor use.
+        own["PGOPTIONS"] = "-c role=none"
+        # MediaWiki has no settings for these, but libpq reads them from the environment.
         options = dict(parse_qsl(urlsplit(self.variables["DATABASE_URL"]).query))
         for option in options.keys() & {"sslmode", "sslrootcert", "connect_timeout"}:
             own[f"PG{option.upper()}"] = options[option]

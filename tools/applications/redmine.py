@@ -21,7 +21,7 @@ config.session_store :cache_store, key: '_redmine_session'
 FIRST_DATA = f"""
 Redmine::DefaultData::Loader.load('en')
 Setting.rest_api_enabled = '1'
-Setting.login_required = '1'
+Setting.notified_events = []
 User.find_by_login('admin').update!(password: '{PASSWORD}', must_change_passwd: false)
 Project.create!(name: 'Notes', identifier: 'notes')
 puts User.find_by_login('admin').api_key
@@ -65,7 +65,7 @@ class Redmine(Application):
     def create(self, name: str) -> None:
         issue = {"project_id": "notes", "subject": name, "description": contents(name)}
         self.request("POST", "/issues.json", json={"issue": issue})
-        if self.request("GET", "/projects/notes").is_redirect:
+        if self.request("GET", "/my/api_key").is_redirect:
             raise Refusal("the user is asked to log in again")
 
     def inventory(self) -> dict[str, bool]:

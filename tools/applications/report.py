@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from applications.verdict import Tally
 
-LABEL_WIDTH = 34
-CELL_WIDTH = 20
+LABEL_WIDTH = 40
+CELL_WIDTH = 18
 
 
 def clock(moment: float) -> str:

@@ -3,6 +3,7 @@
 import contextlib
 import time
 from collections.abc import Collection, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from applications import routes
@@ -10,13 +11,14 @@ from applications.application import Application
 from applications.faults import NODE_FAULTS
 from applications.hosts import BACKUPS, DATA, Site
 from applications.report import say
+from applications.verdict import Promise
 from applications.watch import Watch
 from harness.nodes import NODES, eventually
 
 FAULTS = ("upgrade", "restart", *NODE_FAULTS, "new-disk", "restore")
 # The kinds of spaces that a node leads when it meets a fault. Each role falls to another node.
 ROLES = {"primary": ("postgres", "cache", "files"), "leader": ("cache", "files"), "follower": ()}
-# A fault lasts until the applications work without the node, but at least until every timeout of the cluster has passed.
+# A fault lasts until the applications work without the node, but at least so long, so that it is detected.
 FAULT_SECONDS = 6
 
 
@@ -26,6 +28,7 @@ class Scenario:
         self._watch = watch
         self._binary = binary
         self._has_proxy = not site.has_floating_address
+        self._at_planned_stops = Promise.MOVABLE_SESSIONS if self._has_proxy else Promise.NONE
         self._applications = [users.application for users in watch.loads]
 
     def run(self, faults: Collection[str], earlier_binary: Path, rounds: int) -> None:
@@ -51,13 +54,15 @@ class Scenario:
             self._restore(backup_began)
 
     def _install_applications(self) -> None:
+        say("installing the applications")
         for application in self._applications:
-            say(f"installing {application.name}")
             self._site.add_user(application.name, application.spaces)
-            with self._connected(application):
-                application.install()
-                application.start()
-                application.log_in()
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(self._install, self._applications))
+
+    def _install(self, application: Application) -> None:
+        with self._connected(application):
+            application.install()
 
     @contextlib.contextmanager
     def _connected(self, application: Application) -> Iterator[None]:
@@ -75,7 +80,9 @@ class Scenario:
         with contextlib.ExitStack() as stack:
             for application in self._applications:
                 stack.enter_context(self._connected(application))
-                application.start()
+                application.launch()
+            for application in self._applications:
+                application.await_start()
             yield
 
     def _meet_faults(self, faults: Collection[str]) -> None:
@@ -88,14 +95,14 @@ class Scenario:
             self._replace_disk()
 
     def _upgrade(self) -> None:
-        with self._watch.during("rolling upgrade", may_fail=not self._has_proxy):
+        with self._watch.during("rolling upgrade", self._at_planned_stops):
             for node in NODES:
                 self._site.remove_binary(node)
                 self._site.run(node, "systemctl restart kintsugi; systemctl restart kintsugi-address")
                 self._site.await_health()
 
     def _restart(self) -> None:
-        with self._watch.during("rolling restart", may_fail=not self._has_proxy):
+        with self._watch.during("rolling restart", self._at_planned_stops):
             for node in NODES:
                 self._site.run(node, "systemctl restart kintsugi")
                 self._site.await_health()
@@ -109,7 +116,8 @@ class Scenario:
             remaining.remove(node)
             self._make_leader(node, kinds)
             label = f"{fault} of a {role}" + (" with the address" if holders else "")
-            with self._watch.during(label, may_fail=not self._has_proxy or "postgres" in kinds):
+            promise = Promise.ALL if self._has_proxy and "postgres" not in kinds else Promise.NONE
+            with self._watch.during(label, promise):
                 say(f"  node {node}")
                 with NODE_FAULTS[fault](self._site, node):
                     time.sleep(FAULT_SECONDS)
@@ -119,7 +127,7 @@ class Scenario:
     def _make_leader(self, node: int, kinds: Collection[str]) -> None:
         """Has the node lead the applications' spaces of these kinds, and the next node their other spaces."""
         next_node = node % len(NODES) + 1
-        with self._watch.during("transfer of leaders", may_fail=not self._has_proxy):
+        with self._watch.during("transfer of leaders", Promise.MOVABLE_SESSIONS):
             for application in self._applications:
                 for kind, space in application.spaces.items():
                     self._site.kintsugi("transfer", "--group", space, "--to", node if kind in kinds else next_node)
@@ -128,7 +136,7 @@ class Scenario:
     def _replace_disk(self) -> None:
         node = (self._site.holders() or NODES)[0]
         self._make_leader(node, ROLES["primary"])
-        with self._watch.during("new disk for a primary", may_fail=not self._has_proxy):
+        with self._watch.during("new disk for a primary", self._at_planned_stops):
             self._site.run(node, f"systemctl stop kintsugi; find {DATA} -mindepth 1 -delete; systemctl start kintsugi")
             self._site.await_health()
             eventually("the disk's incident to close", self._is_disk_replaced)
@@ -141,7 +149,7 @@ class Scenario:
     def _back_up(self) -> float:
         """Returns when it began. Users also delete files meanwhile, so rows and files match only at a common moment."""
         self._site.run(NODES[0], f"chown kintsugi {BACKUPS}; umask 077; openssl rand -hex 32 > backup.key")
-        with self._watch.during("backup", may_fail=False):
+        with self._watch.during("backup", Promise.ALL):
             for users in self._watch.loads:
                 users.are_deleting = "files" in users.application.kinds
             began = time.time()

@@ -13,8 +13,8 @@ import requests
 from applications.application import Application, Refusal
 from applications.verdict import Action, acknowledged
 
-# Further actions wait for their turn, and that counts as their users' wait.
-MAX_UNDER_WAY = 64
+# While all of them wait, no action begins. Otherwise an application on a slow machine would fall behind for ever.
+USERS = 6
 ERROR_CHARACTERS = 200
 
 
@@ -60,11 +60,13 @@ class Users:
             pacer.join()
 
     def _pace(self, is_over: threading.Event) -> None:
-        with ThreadPoolExecutor(MAX_UNDER_WAY) as pool:
-            # The pauses vary, because a fault begins when an action has ended, and would otherwise never meet one.
+        with ThreadPoolExecutor(USERS) as pool:
+            # The pauses vary, so that faults meet actions at all of their steps.
             while not is_over.wait(random.uniform(0, 2 / self._rate)):
-                name = next(self._names)
                 with self._lock:
+                    if len(self._under_way) == USERS:
+                        continue
+                    name = next(self._names)
                     self._under_way[name] = time.time()
                 pool.submit(self._act, name)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
 # So many successes in a row show that an application works again.
 SUCCESSES = 3
@@ -9,6 +10,18 @@ SHOWN_NAMES = 3
 
 # For each item, the times at which a worker has run its job.
 Jobs = Mapping[str, Sequence[float]]
+
+
+class Promise(Enum):
+    """Which actions have to succeed during a fault."""
+
+    NONE = auto()
+    # At a planned handover, PostgreSQL's sessions go on unless they have state that cannot move.
+    MOVABLE_SESSIONS = auto()
+    ALL = auto()
+
+    def covers(self, has_movable_sessions: bool) -> bool:
+        return self is Promise.ALL or (self is Promise.MOVABLE_SESSIONS and has_movable_sessions)
 
 
 @dataclass(frozen=True)

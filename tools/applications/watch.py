@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from applications import verdict
 from applications.report import Report, clock, describe, say
 from applications.users import Users
+from applications.verdict import Promise
 from harness.nodes import Failure, eventually
 
 
@@ -24,13 +25,13 @@ class Watch:
         with contextlib.ExitStack() as stack:
             for users in self.loads:
                 stack.enter_context(users.acting())
-            with self.during(label, may_fail=False):
+            with self.during(label, Promise.ALL):
                 pass
             yield
-        self._count(may_fail=True)
+        self._count(Promise.NONE)
 
     @contextlib.contextmanager
-    def during(self, fault: str, may_fail: bool = True) -> Iterator[None]:
+    def during(self, fault: str, promise: Promise) -> Iterator[None]:
         """Counts the actions until the applications have recovered from what the block does."""
         say(fault)
         self._fault = fault
@@ -39,7 +40,7 @@ class Watch:
             if not self.await_recovery("afterwards"):
                 raise Failure("an application needs a restart")
         finally:
-            self._count(may_fail)
+            self._count(promise)
 
     def await_recovery(self, when: str) -> bool:
         since = time.time()
@@ -64,7 +65,7 @@ class Watch:
                 complaints.append(f"{application.name}'s worker stays deaf")
         return complaints
 
-    def _count(self, may_fail: bool) -> None:
+    def _count(self, promise: Promise) -> None:
         began = self._counted_until
         self._counted_until = time.time()
         for users in self.loads:
@@ -79,8 +80,8 @@ class Watch:
             for action in actions:
                 if action.error:
                     say(f"    {action.name}, {clock(action.began)} to {clock(action.ended)}: {action.error}")
-            if tally.failed and not may_fail:
-                self.report.add_finding(f"{self._fault}: {tally.failed} actions of {name} failed, and none should")
+            if tally.failed and promise.covers(users.application.has_movable_sessions):
+                self.report.add_finding(f"{self._fault}: {name} failed {tally.failed} of {tally.actions} actions")
 
     def check_items(self, when: str) -> None:
         """Compares each application's items with the record. Call it without a load."""

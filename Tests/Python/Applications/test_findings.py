@@ -2,6 +2,7 @@
 
 from applications.verdict import (
     Action,
+    Promise,
     Tally,
     ended_between,
     has_recovered,
@@ -64,3 +65,8 @@ def test_an_action_counts_in_the_fault_that_it_waited_for():
     assert before == Tally(actions=2, failed=0, longest_wait=0.5)
     assert during == Tally(actions=3, failed=2, longest_wait=30)
     assert before + during == tally(actions)
+
+
+def test_only_a_handover_excuses_sessions_that_cannot_move():
+    assert [promise for promise in Promise if promise.covers(True)] == [Promise.MOVABLE_SESSIONS, Promise.ALL]
+    assert [promise for promise in Promise if promise.covers(False)] == [Promise.ALL]
