@@ -22,6 +22,8 @@ _LISTED = [
     r"^WRONG .*jsonb?_(build_object|object_agg)\W.*expected \[\(.*'\{ ?\"(true|false|\d+-\d+-\d+T|\\+x)",
     r"^WRONG .*regexp_(substr|instr)\W.*, '[a-z]?', 1\)",
     r"^WRONG .*(jsonb_build_array\W+\)|jsonb_build_array.*\) - .*\[\(.\d+., .[tf].\)|jsonb\W+->>? )",
+    # A scalar has no element 0, also if `to_jsonb` makes it from a column.
+    r'^WRONG .*"to_jsonb"\(c_(?!json|texts|int4s)\w+\) ->>? .*found \[.*None',
     r'^WRONG .*"(overlaps|replace)".*None',
 ]
 
