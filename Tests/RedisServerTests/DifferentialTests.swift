@@ -241,13 +241,14 @@ private struct Comparison {
     }
 
     /// The proxy answers logins and RESET itself, and the node lists the proxy's own connections too.
-    private static func differsBehindAProxy(_ request: [[UInt8]]) -> Bool {
-        let words = request.map { String(decoding: $0, as: UTF8.self).lowercased() }
+    private static func adaptedToAProxy(_ request: CommandGenerator.Request) -> CommandGenerator.Request? {
+        let words = request.words.map { String(decoding: $0, as: UTF8.self).lowercased() }
         return switch words.first {
-        case "auth", "reset": true
-        case "hello": words.contains("auth")
-        case "client": words.contains("list")
-        default: false
+        // The generator counts on it to end a transaction.
+        case "reset" where words.count == 1: CommandGenerator.Request(words: [Array("DISCARD".utf8)])
+        case "auth", "reset": nil
+        case "hello" where words.contains("auth"), "client" where words.contains("list"): nil
+        default: request
         }
     }
 
@@ -260,7 +261,7 @@ private struct Comparison {
         for at in requests.indices where Self.isOfLaterRedis(requests[at].words) {
             requests[at].words.removeSubrange(1...)
         }
-        if pair.isProxied { requests.removeAll { Self.differsBehindAProxy($0.words) } }
+        if pair.isProxied { requests = requests.compactMap(Self.adaptedToAProxy) }
         for at in requests.indices where requests[at].isInline {
             requests[at].isInline = Self.line(requests[at].words).count <= Self.longestLine
         }
