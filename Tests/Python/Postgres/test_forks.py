@@ -77,9 +77,11 @@ def test_a_standby_that_reads_a_torn_record_slowly_is_not_restarted(cluster, sho
     # Of two standbys with equal WAL, the first is promoted.
     with starved(replayer(shop.path(c))):
         tear_record(cluster, shop, 24, 8192)
-        eventually("the dropped record", lambda: "dropping a torn" in cluster.log(c))
         eventually("the failover", lambda: shop.info().get("leader") == b)
-        shop.run("insert into t values (1)", b)
+        # A replay that does nothing is given up after 3 s.
+        time.sleep(8)
+    eventually("the dropped record", lambda: "dropping a torn" in cluster.log(c))
+    shop.run("insert into t values (1)", b)
     cluster.start(a)
     shop.roles()
     assert [shop.postmaster(node) for node in (b, c)] == servers
