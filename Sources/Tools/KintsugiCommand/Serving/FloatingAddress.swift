@@ -62,9 +62,9 @@ struct FloatingAddress: Equatable {
                 # Not VRRP's usual groups, where the network's routers may have the same ID.
                 vrrp_mcast_group4 224.0.0.\(151 + number % 97)
                 vrrp_mcast_group6 ff12::\(151 + number % 97)
-                # Neighbors learn who has won, if two hosts have claimed the address.
+                # Neighbors learn within a second who has won, if two hosts have claimed the address.
                 vrrp_higher_prio_send_advert true
-                vrrp_garp_master_refresh 5
+                vrrp_garp_master_refresh 1
             }
             track_file silent {
                 file \(ServingPulse.folder)/silent
