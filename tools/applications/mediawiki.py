@@ -7,6 +7,7 @@ from urllib.parse import parse_qsl, urlsplit
 from applications.application import ADMINISTRATOR, PASSWORD, PORT, Application, Refusal, contents
 
 CODE = Path("/usr/share/mediawiki")
+ACT_AS_ITSELF = "SET ROLE NONE; ALTER ROLE CURRENT_USER SET role = none"
 # These follow what the installer has written.
 SETTINGS = """
 $redis = parse_url(getenv('REDIS_URL'));
@@ -43,9 +44,6 @@ class MediaWiki(Application):
 
     def environment(self) -> dict[str, str]:
         own = {"MW_CONFIG_FILE": str(self._settings), "PHP_CLI_SERVER_WORKERS": "3"}
-        # This works around Kintsugi. The installer gives its schema and tables to the user's own role, which a writer's
-        # usual role `kintsugi_owner` can neither do nor use.
-        own["PGOPTIONS"] = "-c role=none"
         # MediaWiki has no settings for these, but libpq reads them from the environment.
         options = dict(parse_qsl(urlsplit(self.variables["DATABASE_URL"]).query))
         for option in options.keys() & {"sslmode", "sslrootcert", "connect_timeout"}:
@@ -53,6 +51,9 @@ class MediaWiki(Application):
         return super().environment() | own
 
     def install(self) -> None:
+        # The installer gives its schema and tables to the user's own role, which a writer's usual role
+        # `kintsugi_owner` can neither do nor use. The manual has this step for such programs.
+        self.run("psql", self.variables["DATABASE_URL"], "--command", ACT_AS_ITSELF)
         database = urlsplit(self.variables["DATABASE_URL"])
         options = {
             "dbtype": "postgres",
