@@ -26,7 +26,7 @@ from typing import Any
 import psycopg
 
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
-from harness.nodes import NODES, eventually
+from harness.nodes import NODES, TIMEOUT, eventually
 from harness.sickness import SEGMENT_BYTES, lose_wal, postmaster, replayer, stopped
 from harness.streams import Consumer
 
@@ -258,7 +258,16 @@ class Sickness:
         return next((self.cluster.data(node) / "postgres").iterdir())
 
     def superuser(self, node: int) -> psycopg.Connection[Any]:
-        return psycopg.connect(host=str(self.copy(node) / "run"), user="kintsugi_admin", dbname="bank", autocommit=True)
+        """A standby that has restarted during a transaction with many savepoints streams before it takes sessions."""
+        sockets = str(self.copy(node) / "run")
+        deadline = time.monotonic() + TIMEOUT
+        while True:
+            try:
+                return psycopg.connect(host=sockets, user="kintsugi_admin", dbname="bank", autocommit=True)
+            except psycopg.OperationalError:
+                if time.monotonic() > deadline:
+                    raise
+                time.sleep(0.1)
 
     def space(self) -> Any:
         result = self.cluster.attempt("space", "list", "--json", at=self.third)
