@@ -1,5 +1,6 @@
 """A cluster with all kinds of space is backed up under load, loses every disk, and is restored."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -115,8 +116,11 @@ def rows(cluster, name):
 def describe(cluster, kintsugi, user, bucket_key):
     """Everything that the load does not change, read with the credentials of before the disaster."""
     fields = ["name", "kind", "number", "asked", "min_copies", "maxmemory", "maxmemory_policy"]
-    state = {"spaces": [[space.get(field) for field in fields] for space in kintsugi("space", "list")["spaces"]]}
-    state["definitions"] = cache(cluster, 0).execute_command("KINTSUGI", "BACKUP", "SPACES")
+    # Spaces are listed in the order of their creation, and a restore creates the caches that evict last.
+    spaces = kintsugi("space", "list")["spaces"]
+    state = {"spaces": {space["name"]: [space.get(field) for field in fields] for space in spaces}}
+    definitions = json.loads(cache(cluster, 0).execute_command("KINTSUGI", "BACKUP", "SPACES"))
+    state["definitions"] = sorted(definitions, key=lambda definition: definition["name"])
     state["users"] = kintsugi("user", "list")
     jobs = cache(cluster, 17, username="app", password=user["password"])
     for client in [cache(cluster, 5), jobs]:
