@@ -187,7 +187,9 @@ def test_corrupt_wal_and_pages_are_avoided_or_reported(tmp_path):
         primary = space(command, "shop")["leader"]
     short, sound = set(NODES) - {primary}
     assert warnings(primary) == warnings(short) == ""
-    rot(*min(places(short, b"early-row")))
+    # If the nodes die far enough apart for a failover, the row is in the files of two timelines, and the later is read.
+    for place in places(short, b"early-row"):
+        rot(*place)
     assert "latest WAL of shop is corrupt" in warnings(short)
     rot(*tmp_path.glob(f"old/{primary}/postgres/*/data/{table}"), 8000)
     assert "page that is corrupt" in warnings(primary)
