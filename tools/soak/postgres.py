@@ -24,9 +24,11 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
+from psycopg.conninfo import make_conninfo
+from psycopg.pq import PGconn, Ping
 
 from harness.network import PASSWORD, RoutedCluster, host, isolate, port, run
-from harness.nodes import NODES, TIMEOUT, eventually
+from harness.nodes import NODES, eventually
 from harness.sickness import SEGMENT_BYTES, lose_wal, postmaster, replayer, stopped
 from harness.streams import Consumer
 
@@ -258,16 +260,10 @@ class Sickness:
         return next((self.cluster.data(node) / "postgres").iterdir())
 
     def superuser(self, node: int) -> psycopg.Connection[Any]:
-        """A standby that has restarted during a transaction with many savepoints streams before it takes sessions."""
-        sockets = str(self.copy(node) / "run")
-        deadline = time.monotonic() + TIMEOUT
-        while True:
-            try:
-                return psycopg.connect(host=sockets, user="kintsugi_admin", dbname="bank", autocommit=True)
-            except psycopg.OperationalError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+        login = make_conninfo(host=str(self.copy(node) / "run"), user="kintsugi_admin", dbname="bank")
+        # A standby that has restarted during a transaction with many savepoints streams WAL before it takes sessions.
+        eventually("the server to take sessions", lambda: PGconn.ping(login.encode()) == Ping.OK)
+        return psycopg.connect(login, autocommit=True)
 
     def space(self) -> Any:
         result = self.cluster.attempt("space", "list", "--json", at=self.third)

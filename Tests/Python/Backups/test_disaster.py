@@ -113,14 +113,18 @@ def rows(cluster, name):
         return sql.execute("select * from kinds, heads").fetchall()
 
 
+def with_jobs_last(spaces):
+    """A restore keeps the order of spaces, except that it creates a cache with an eviction policy last."""
+    return sorted(spaces, key=lambda space: space["name"] == "jobs")
+
+
 def describe(cluster, kintsugi, user, bucket_key):
     """Everything that the load does not change, read with the credentials of before the disaster."""
     fields = ["name", "kind", "number", "asked", "min_copies", "maxmemory", "maxmemory_policy"]
-    # Spaces are listed in the order of their creation, and a restore creates the caches that evict last.
-    spaces = kintsugi("space", "list")["spaces"]
-    state = {"spaces": {space["name"]: [space.get(field) for field in fields] for space in spaces}}
+    spaces = with_jobs_last(kintsugi("space", "list")["spaces"])
+    state = {"spaces": [[space.get(field) for field in fields] for space in spaces]}
     definitions = json.loads(cache(cluster, 0).execute_command("KINTSUGI", "BACKUP", "SPACES"))
-    state["definitions"] = sorted(definitions, key=lambda definition: definition["name"])
+    state["definitions"] = with_jobs_last(definitions)
     state["users"] = kintsugi("user", "list")
     jobs = cache(cluster, 17, username="app", password=user["password"])
     for client in [cache(cluster, 5), jobs]:
