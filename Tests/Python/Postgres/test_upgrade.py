@@ -347,7 +347,11 @@ def test_no_check_of_a_domain_runs_as_the_superuser(cluster):
     upgrade(shop)
     assert shop.run("select later::text from post") == ["{old}"]
     assert shop.run(definitions) == before
-    assert shop.run("select evtname from pg_event_trigger") == ["kintsugi_warn_of_bypass"]
+    assert shop.run("select evtname from pg_event_trigger order by 1") == [
+        "kintsugi_borrow_own_role",
+        "kintsugi_share",
+        "kintsugi_warn_of_bypass",
+    ]
     with pytest.raises(errors.CheckViolation):
         shop.run("select 'bad'::tag")
 

@@ -223,7 +223,10 @@ package struct RestoreScript {
             (SELECT 'GRANTED BY \(Role.owner)' FROM pg_auth_members WHERE has_options AND item.step = 2 AND admin_option
               AND roleid = to_regrole(quote_ident(item.role)) AND member = '\(Role.owner)'::regrole LIMIT 1));
         EXCEPTION WHEN invalid_grant_operation THEN
-          IF item.step < 2 THEN EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.role); END IF;
+          CONTINUE WHEN item.step = 2;
+          IF \(self.isImport && isFinal) THEN \(RoleTakeover.block(for: "item.role"))
+          ELSE EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.role);
+          END IF;
         END; END LOOP;
         """
     }

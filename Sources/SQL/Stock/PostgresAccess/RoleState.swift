@@ -32,6 +32,8 @@ package struct RoleState: Equatable, Sendable {
     package struct Change: Equatable, Sendable {
         /// What the role owns goes to the common owner first, in the space's database.
         package var reassigns = false
+        /// The role becomes a writer's, so more than its objects goes to the common owner (`RoleTakeover`).
+        package var isTakeover = false
         package var statements: [String] = []
     }
 
@@ -141,6 +143,7 @@ package struct RoleState: Equatable, Sendable {
             for path in self.ownerPaths where path.grantor != Role.superuser { revoke(path) }
             for path in self.ownerPaths where path.grantor == Role.superuser { revoke(path) }
             change.reassigns = self.exists
+            change.isTakeover = self.exists
         }
         let options = server.hasOptions ? " WITH INHERIT TRUE, SET \(wanted == Role.owner)" : ""
         change.statements.append("GRANT \(wanted) TO \(role)\(options)")

@@ -2,8 +2,8 @@
 ///
 /// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
 package enum ServerSetup {
-    /// Raise it with any change to a script here or in `ExtensionGrants`, so that existing spaces run it.
-    package static let version = 4
+    /// Raise it with any change to a script here, in `OwnName` or in `ExtensionGrants`, so that existing spaces run it.
+    package static let version = 5
     /// Within a copy's directory. With a backend's process ID, it names the file that has the client's address.
     package static let addressPrefix = "run/client-"
     /// They would pass by `StreamCommand`, and by the wait for the quorum.
@@ -58,6 +58,7 @@ package enum ServerSetup {
           \(Self.functions)
           \(Self.rowSecurityWarning)
           \(Self.calledFunctions)
+          \(OwnName.script)
           IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_warn_of_bypass') THEN
             \(Self.sessionView) \(Self.rowSecurityTrigger)
           END IF;

@@ -184,7 +184,9 @@ final class RoleKeeper: Sendable {
                 space.logger.notice(
                     "a role gets or loses the right to write: its objects go to \(Role.owner)",
                     metadata: ["role": "\(role.name)"])
-                try Self.runInDatabase("\(limit)REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)", of: space)
+                let reassignment = "REASSIGN OWNED BY \(quoted(role.name)) TO \(Role.owner)"
+                let script = change.isTakeover ? RoleTakeover.script(for: role.name) : reassignment
+                try Self.runInDatabase(limit + script, of: space)
             }
             if !change.statements.isEmpty { try sql.run(limit + change.statements.joined(separator: ";")) }
         } catch let failure as Failure where failure.code == Self.blocked.code {

@@ -1,0 +1,89 @@
+/// Lets a writer's own name stand for the common owner, as programs that expect to be their user need.
+///
+/// A writer acts as `Role.owner`, which cannot be a member of the writer's role. So PostgreSQL would refuse
+/// `CREATE SCHEMA … AUTHORIZATION web` and `ALTER … OWNER TO web`, and what the writer creates after `SET ROLE web` would
+/// be out of its other sessions' reach. Event triggers run those commands as the writer's own role, and then give the
+/// objects to the common owner. They have only the session's rights. What is created after `SET ROLE NONE` stays private.
+enum OwnName {
+    /// A part of `ServerSetup.database`.
+    static let script = """
+        \(Self.borrowing) \(Self.sharing)
+        IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_share') THEN \(Self.triggers) END IF;
+        """
+
+    /// It is `on` while a command runs as the writer's own role, although the session acts as the common owner.
+    private static let isBorrowed = "kintsugi.borrows_own_role"
+
+    /// A query can have thousands of statements. So its text is searched only once, and this setting keeps the answer.
+    private static let namesItself = "kintsugi.names_own_role"
+
+    /// This trigger is not told what the command names, so it searches for a gift to the session's user: in the query's
+    /// text, and in the call stack, which has the statements that functions put together.
+    /// Within a `SECURITY DEFINER` function the role cannot change, and PostgreSQL then judges the command as it is.
+    private static let borrowing = #"""
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_borrow_own_role() RETURNS event_trigger LANGUAGE plpgsql
+          SET search_path = pg_catalog, pg_temp AS $f$
+          DECLARE query text := extract(epoch FROM statement_timestamp()); gift text; calls text;
+          BEGIN
+            IF current_user <> '\#(Role.owner)' OR session_user = current_user THEN RETURN; END IF;
+            IF tg_tag !~ '^(CREATE SCHEMA|ALTER )' OR tg_tag = 'ALTER DEFAULT PRIVILEGES' THEN RETURN; END IF;
+            gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
+              regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
+            GET DIAGNOSTICS calls = PG_CONTEXT;
+            IF split_part(current_setting('\#(Self.namesItself)', true), ' ', 1) IS DISTINCT FROM query THEN
+              PERFORM set_config('\#(Self.namesItself)', query || ' ' || (current_query() ~* gift), true);
+            END IF;
+            IF current_setting('\#(Self.namesItself)') <> query || ' true' AND calls !~* gift THEN RETURN; END IF;
+            BEGIN
+              PERFORM set_config('role', session_user, true);
+              PERFORM set_config('\#(Self.isBorrowed)', 'on', true);
+            EXCEPTION WHEN insufficient_privilege THEN RETURN;
+            END;
+          END $f$;
+        """#
+
+    /// The kinds of object that `ALTER … OWNER TO` takes, in the order of their changes: the new owner needs the schema
+    /// first, and a table takes its sequences along.
+    private static let kinds = [
+        "schema", "table", "foreign table", "view", "materialized view", "sequence", "type", "function", "procedure",
+        "aggregate", "operator", "operator class", "operator family", "collation", "conversion", "statistics object",
+        "text search configuration", "text search dictionary", "server", "publication",
+    ]
+
+    /// Temporary objects, and those in a schema in which the common owner may not create, stay the writer's.
+    /// A dump that gives the writer the schema of its name comes from a server where `"$user"` found that schema.
+    private static let sharing = """
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_share() RETURNS event_trigger LANGUAGE plpgsql
+          SET search_path = pg_catalog, pg_temp AS $f$
+          DECLARE item record; kinds text[] := '{\(Self.kinds.joined(separator: ","))}';
+            borrowed bool := current_setting('\(Self.isBorrowed)', true) IS NOT DISTINCT FROM 'on';
+          BEGIN
+            IF current_setting('role') <> session_user OR current_user <> session_user THEN RETURN; END IF;
+            IF session_user = '\(Role.owner)' OR NOT pg_has_role('\(Role.owner)', 'MEMBER') THEN RETURN; END IF;
+            IF NOT borrowed AND tg_tag !~ '^(CREATE |SELECT INTO)' THEN RETURN; END IF;
+            PERFORM set_config('\(Self.isBorrowed)', '', true);
+            FOR item IN SELECT classid, objid, o.type, o.identity, c.schema_name
+              FROM pg_event_trigger_ddl_commands() c, pg_identify_object(classid, objid, 0) o
+              WHERE o.type = ANY (kinds) AND NOT in_extension ORDER BY array_position(kinds, o.type)
+            LOOP
+              CONTINUE WHEN item.schema_name = 'pg_temp';
+              CONTINUE WHEN NOT has_schema_privilege('\(Role.owner)', item.schema_name, 'CREATE');
+              CONTINUE WHEN NOT EXISTS (SELECT FROM pg_shdepend d JOIN pg_database b ON b.oid = d.dbid
+                WHERE b.datname = current_database() AND d.classid = item.classid AND d.objid = item.objid
+                  AND d.deptype = 'o' AND pg_get_userbyid(d.refobjid) = session_user);
+              IF tg_tag = 'ALTER SCHEMA' AND item.identity = quote_ident(session_user) THEN
+                \(RoleTakeover.nameOwnSchema(of: "session_user"))
+              END IF;
+              EXECUTE format('ALTER %s %s OWNER TO \(Role.owner)', replace(item.type, ' object', ''), item.identity);
+            END LOOP;
+            IF borrowed THEN PERFORM set_config('role', '\(Role.owner)', true); END IF;
+          END $f$;
+        """
+
+    private static let triggers = """
+        CREATE EVENT TRIGGER kintsugi_borrow_own_role ON ddl_command_start EXECUTE FUNCTION kintsugi_borrow_own_role();
+        CREATE EVENT TRIGGER kintsugi_share ON ddl_command_end EXECUTE FUNCTION kintsugi_share();
+        ALTER EXTENSION plpgsql ADD EVENT TRIGGER kintsugi_borrow_own_role;
+        ALTER EXTENSION plpgsql ADD EVENT TRIGGER kintsugi_share;
+        """
+}

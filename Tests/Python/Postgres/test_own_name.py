@@ -1,0 +1,84 @@
+"""A writer's own name stands for the common owner."""
+
+import pytest
+from psycopg import errors
+
+OBJECTS = """
+    create table wiki.page (id serial primary key, version int generated always as identity);
+    create type wiki.mood as enum ('calm');
+    create domain wiki.title as text;
+    create function wiki.one() returns int return 1;
+    create view wiki.pages as table wiki.page;
+    create sequence wiki.numbers;
+    create statistics wiki.pairs on id, version from wiki.page;
+    select 1 as one into wiki.copy
+"""
+
+
+@pytest.fixture
+def wiki(shop):
+    yield shop
+    shop.run_directly(shop.roles()[0], "drop schema if exists wiki cascade")
+
+
+def owned_by_user(session):
+    query = """select pg_describe_object(classid, objid, 0) from pg_shdepend
+        where deptype = 'o' and pg_get_userbyid(refobjid) = session_user"""
+    return [row[0] for row in session.execute(query)]
+
+
+@pytest.mark.parametrize("name", ["ada", "my.wiki"])
+def test_what_an_installer_gives_to_its_user_belongs_to_all_writers(wiki, user, name):
+    installer, other = user(name, "write"), user("bo", "write")
+    with wiki.connect(**installer) as session:
+        session.execute(f'create schema wiki authorization "{name}"')
+        assert session.execute("select current_user").fetchone() == ("kintsugi_owner",)
+        session.execute(f'set role "{name}"')
+        session.execute(OBJECTS)
+        assert owned_by_user(session) == []
+    wiki.run("insert into wiki.page default values", **installer)
+    wiki.run("alter table wiki.page add column title wiki.title", **other)
+    assert wiki.run("select id from wiki.pages", **other) == [1]
+
+
+def test_a_dump_of_another_server_can_give_its_objects_to_the_user(wiki, user):
+    gifts = ["schema wiki", "table wiki.page", "type wiki.mood", "function wiki.one", "sequence wiki.numbers"]
+    with wiki.connect(**user("ada", "write")) as session, session.transaction():
+        session.execute("create schema wiki")
+        session.execute(OBJECTS)
+        for gift in gifts:
+            session.execute(f"ALTER {gift} OWNER TO ada")
+        with pytest.raises(errors.UndefinedTable), session.transaction():
+            session.execute("alter table wiki.missing owner to ada")
+        assert session.execute("select current_user").fetchone() == ("kintsugi_owner",)
+        assert owned_by_user(session) == []
+
+
+def test_a_function_can_give_a_schema_to_the_user(wiki, user):
+    clone = "do $$ begin execute format('create schema wiki %s %I', 'authorization', session_user); end $$"
+    wiki.run(clone, **user("ada", "write"))
+    assert wiki.run("select nspowner::regrole::text from pg_namespace where nspname = 'wiki'") == ["kintsugi_owner"]
+
+
+def test_a_dump_that_gives_the_user_the_schema_of_its_name_puts_that_on_its_path(wiki, user):
+    login = user("wiki", "write")
+    wiki.run("""set role none; alter role wiki set search_path = "$user", "Odd, one", public""", **login)
+    wiki.run("create schema wiki; alter schema wiki owner to wiki; create table wiki.page as select 1", **login)
+    assert wiki.run("table page", **login) == [1]
+    assert wiki.run("show search_path", **login) == ['wiki, "Odd, one", public']
+
+
+def test_what_a_writer_creates_without_a_role_stays_private(wiki, user):
+    ada, bo = user("ada", "write"), user("bo", "write")
+    wiki.run("create schema wiki; set role none; create table wiki.diary ()", **ada)
+    wiki.run("set role ada; alter table wiki.diary add column line text; create index on wiki.diary (line)", **ada)
+    with pytest.raises(errors.InsufficientPrivilege):
+        wiki.run("table wiki.diary", **bo)
+
+
+def test_no_other_name_is_accepted(wiki, user):
+    ada, web = user("ada", "write"), user("web", "connect")
+    with pytest.raises(errors.InsufficientPrivilege):
+        wiki.run("create schema wiki authorization web -- authorization ada", **ada)
+    with pytest.raises(errors.InsufficientPrivilege):
+        wiki.run("create schema wiki authorization web", **web)
