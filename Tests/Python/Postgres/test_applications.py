@@ -62,8 +62,9 @@ def test_temporary_objects_take_over_none_of_the_nodes_functions(shop, user):
 
 
 def test_a_login_may_have_libpqs_options_as_settings(shop):
-    """Go's lib/pq sends them so."""
+    """Go's lib/pq and asyncpg send them so."""
     options = {"keepalives_idle": 2, "keepalives_interval": 1, "keepalives_count": 3, "tcp_user_timeout": 5000}
+    options["connect_timeout"] = 3
     settings = {name: str(value) for name, value in options.items()}
 
     async def ask(node):
@@ -118,6 +119,16 @@ def test_the_owner_schedules_a_job(shop, create):
     space = create("--copies=1", "--set", "shared_preload_libraries=pg_cron", "--extensions", "pg_cron")
     space.run("select cron.schedule('* * * * *', 'insert into t values (1)')")
     eventually("the job", lambda: space.run("table t"))
+
+
+@pytest.mark.long
+def test_sessions_of_a_space_with_pg_cron_move(cluster, shop, create):
+    if not is_available(shop, "pg_cron"):
+        pytest.skip("needs pg_cron")
+    space = create("--set", "shared_preload_libraries=pg_cron", "--extensions", "pg_cron")
+    with space.connect() as session:
+        cluster.ask("transfer", "--group", space.name, "--to", str(space.roles()[1]))
+        assert session.execute("select 1").fetchone() == (1,)
 
 
 @pytest.fixture

@@ -38,6 +38,7 @@ package enum HandoverSurvey {
             FROM pg_policy WHERE polqual\(Self.hasCall) OR polwithcheck\(Self.hasCall)
           UNION ALL SELECT tableoid, oid, pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adbin\(Self.hasCall)
           UNION ALL SELECT tableoid, oid, pg_get_constraintdef(oid) FROM pg_constraint WHERE conbin\(Self.hasCall)
+            AND NOT EXISTS (SELECT FROM pg_class WHERE oid = conrelid AND relowner = '\(Role.superuser)'::regrole)
           UNION ALL SELECT tableoid, oid, pg_get_triggerdef(oid) FROM pg_trigger WHERE tgqual\(Self.hasCall)
           UNION ALL SELECT tableoid, oid, pg_get_ruledef(oid) FROM pg_rewrite WHERE oid >= 16384 AND ev_action\(Self.hasCall))
         SELECT pg_describe_object(class, id, 0),

@@ -24,11 +24,12 @@ package struct KeepaliveSettings: Equatable, Sendable {
         self.given = all.filter { Self.names.contains($0.key) }
     }
 
-    /// Go's lib/pq sends the options of a URL that it does not know as settings. These are meant for the client's own socket.
+    /// Go's lib/pq and asyncpg send the options of a URL that they do not know as settings. These are meant for the client's own socket.
     package static func withoutClientOptions(_ parameters: [String: String]) -> [String: String] {
         let own = ["keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count"]
-        guard own.contains(where: { parameters[$0] != nil }) else { return parameters }
-        return parameters.filter { !own.contains($0.key) && $0.key != "tcp_user_timeout" }
+        let settings = parameters.filter { $0.key != "connect_timeout" }
+        guard own.contains(where: { settings[$0] != nil }) else { return settings }
+        return settings.filter { !own.contains($0.key) && $0.key != "tcp_user_timeout" }
     }
 
     /// Ignores other settings.
