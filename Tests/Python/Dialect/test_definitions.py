@@ -200,3 +200,42 @@ def test_a_key_that_sqlite_numbers_goes_on_counting_in_postgres(twins, addresses
     load_dump(addresses)
     for table in ("counted", "plain"):
         assert twins.postgres.run(f"INSERT INTO {table} (name) VALUES ('a') RETURNING id").rows == [("8",)]
+
+
+def test_a_dump_has_the_indexes_of_a_materialized_view(twins, addresses):
+    statements = ["CREATE MATERIALIZED VIEW daily AS SELECT 1 AS day", "CREATE UNIQUE INDEX by_day ON daily (day)"]
+    assert not twins.embedded.run(*statements).code
+    load_dump(addresses)
+    assert not twins.postgres.run("REFRESH MATERIALIZED VIEW CONCURRENTLY daily").code
+    assert twins.compare("SELECT hasindexes FROM pg_matviews").verdict == Verdict.SAME
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        ["ALTER TABLE item ADD CHECK (low + high < 99)", "ALTER TABLE item DROP CONSTRAINT item_check1"],
+        ["ALTER TABLE item DROP CONSTRAINT item_price_check", "ALTER TABLE item ADD CHECK (price >= 0)"],
+        ["ALTER TABLE item RENAME price TO cost", "ALTER TABLE item RENAME maker_id TO brand_id"],
+        ["ALTER TABLE item RENAME TO product", "ALTER TABLE product DROP CONSTRAINT item_maker_id_fkey"],
+        ["ALTER TABLE item ADD size int CHECK (size > 0) REFERENCES maker", "ALTER TABLE item RENAME size TO bulk"],
+    ],
+)
+@pytest.mark.parametrize("schema", ["public", "shop"])
+def test_an_unnamed_constraint_keeps_the_name_that_it_was_given(twins, schema, changes):
+    twins.prepare(
+        "CREATE SCHEMA shop",
+        f"SET search_path = {schema}",
+        "CREATE TABLE maker (id int PRIMARY KEY)",
+        """CREATE TABLE item (id serial PRIMARY KEY, price int CHECK (price > 0) CHECK (price < 1000),
+            maker_id int REFERENCES maker, low int, high int, CHECK (low < high), CHECK (low + 9 > high))""",
+        *changes,
+    )
+    comparison = twins.compare(f"""SELECT conname, pg_get_constraintdef(oid) LIKE '%1000%' FROM pg_constraint
+        WHERE contype IN ('c', 'f') AND connamespace = '{schema}'::regnamespace ORDER BY 1""")
+    assert comparison.verdict == Verdict.SAME, str(comparison)
+
+
+def test_an_unnamed_check_of_a_table_is_reported_as_a_check(twins):
+    twins.prepare("CREATE TABLE span (low int, high int, CHECK (low < high))")
+    comparison = twins.compare("INSERT INTO span VALUES (5, 1)")
+    assert comparison.expected.code == comparison.found.code == "23514", str(comparison)

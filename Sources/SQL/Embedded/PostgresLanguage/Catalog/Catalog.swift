@@ -49,7 +49,7 @@ enum Catalog {
             relpages int4 1
             reltuples float4 -1
             reltoastrelid oid 0
-            relhasindex bool kind = 'r' AND (EXISTS (SELECT 1 FROM pragma_index_list(q.name)) OR definition LIKE '%PRIMARY KEY%')
+            relhasindex bool kind IN ('r', 'm') AND (EXISTS (SELECT 1 FROM pragma_index_list(q.name)) OR definition LIKE '%PRIMARY KEY%')
             relisshared bool 0
             relpersistence char iif(\(isTemporary), 't', 'p')
             relkind char kind
@@ -313,10 +313,10 @@ enum Catalog {
             matviewname name pg_plain(name)
             matviewowner name pg_user_name()
             tablespace name NULL
-            hasindexes bool 0
+            hasindexes bool EXISTS (SELECT 1 FROM main.sqlite_schema i WHERE i.type = 'index' AND i.tbl_name = v.name)
             ispopulated bool 1
             definition text text
-            """, "FROM (\(viewTexts)) WHERE name IN (SELECT name FROM main.sqlite_schema WHERE \(isMaterialized))"),
+            """, "FROM (\(viewTexts)) v WHERE name IN (SELECT name FROM main.sqlite_schema WHERE \(isMaterialized))"),
         "pg_indexes": Relation(
             """
             schemaname name pg_schema(tab)

@@ -68,9 +68,11 @@ package struct TableDefinition {
         }
     }
 
+    /// What stands between the commas in its brackets.
+    var parts: [String] { self.columns.map(\.sql) + self.constraints.map(\.sql) }
+
     package var sql: String {
-        let parts = self.columns.map(\.sql) + self.constraints.map(\.sql)
-        return "\(self.start) (\(parts.joined(separator: ", ")))" + (self.end.isEmpty ? "" : " " + self.end)
+        "\(self.start) (\(self.parts.joined(separator: ", ")))" + (self.end.isEmpty ? "" : " " + self.end)
     }
 
     /// SQLite stores no values for an `INTEGER` key, however it is spelled, so that declaration must stay. This spells it
@@ -255,6 +257,8 @@ extension TableDefinition {
     /// Foreign keys and checks; what has an index is listed by that.
     package func listed(of table: String) -> [Listed] {
         var result: [Listed] = []
+        let clauses = self.columns.flatMap(\.constraints) + self.constraints
+        let storedNames = Set(clauses.compactMap(\.name))
         var names: Set<String> = []
         func add(_ constraint: Constraint, _ column: String?) {
             var item: Listed
@@ -287,8 +291,17 @@ extension TableDefinition {
                     rest: tokens[(place + (hasList ? 3 : 2))...].map { " " + $0 }.joined())
             default: return
             }
-            item.name = constraint.name ?? item.name
-            while names.contains(item.name) { item.name += "1" }
+            func isTaken(_ name: String) -> Bool {
+                let isStored = storedNames.contains(name) || storedNames.contains(QualifiedName.plain(name))
+                return names.contains(name) || isStored && constraint.name == nil
+            }
+            let stem = constraint.name ?? item.name
+            item.name = stem
+            var number = 0
+            while isTaken(item.name) {
+                number += 1
+                item.name = "\(stem)\(number)"
+            }
             names.insert(item.name)
             result.append(item)
         }
@@ -325,6 +338,26 @@ extension TableDefinition {
         }
         self.constraints = self.constraints.compactMap(changed)
         return places.sorted().map { listed[$0] }
+    }
+
+    /// Writes down the names that `listed` gives to checks and foreign keys without one. Those follow from the names of
+    /// the table and its columns, and from the other constraints, so a later change would pass a name to another one.
+    /// SQLite would also report an unnamed check under the name of the constraint before it.
+    ///
+    /// - Returns: whether any had no name.
+    @discardableResult
+    mutating func storeNames(of table: String) -> Bool {
+        var names = self.listed(of: table).map(\.name)[...]
+        var hasChanged = false
+        self.change(of: table, where: { _ in true }) { constraint in
+            var named = constraint
+            let listedName = names.popFirst()
+            guard constraint.name == nil else { return constraint }
+            named.name = listedName.map(QualifiedName.plain)
+            hasChanged = true
+            return named
+        }
+        return hasChanged
     }
 
     /// The condition of a check, in its brackets.

@@ -30,13 +30,14 @@ extension Translator {
         if commands.allSatisfy({ $0.subtype == PG_QUERY__ALTER_TABLE_TYPE__AT_ChangeOwner }) {
             return Statement(action: .nothing, tag: tag, columns: [])
         }
-        guard let table = self.schema.tables[name], let definition = TableDefinition(table.definition) else {
+        guard let table = self.schema.tables[name], var definition = TableDefinition(table.definition) else {
             if statement.missing_ok != 0 { return Statement(skipping: tag) }
             guard self.kind(of: name) == nil else {
                 throw LanguageError.unsupported("this change of a view or an index")
             }
             throw LanguageError("42P01", "relation \"\(name)\" does not exist")
         }
+        definition.storeNames(of: name)
         self.scopes.append([])
         defer { self.scopes.removeLast() }
         let relation = try self.table(statement.relation.pointee, isTarget: true)
@@ -57,6 +58,7 @@ extension Translator {
             for command in commands where Pass(command) == pass { try self.alter(&alteration, table, command) }
             if pass == .types { for (column, type) in alteration.types { self.declare(column, as: type) } }
         }
+        alteration.definition.storeNames(of: name)
         alteration.rewrite(from: relation)
         var result = Statement(
             action: .run(writes: true), sql: alteration.before + alteration.after, tag: tag, columns: [])

@@ -34,6 +34,8 @@ extension Translator {
                 ) { (target, $0) }
                 if let table = self.schema.tables[name], table.hasInlineKey, self.schema.temporary[name] == nil {
                     result.redefinitions += self.namingKey(of: name, table.keyName)
+                } else {
+                    result.redefinitions += self.storingNames(of: name)
                 }
                 // Defaults name their sequence by a text; also those of a table that is hidden.
                 if kind == .sequence, !self.schema.hidden.isEmpty { self.namesHidden = true }
@@ -47,10 +49,12 @@ extension Translator {
             }
         case PG_QUERY__OBJECT_TYPE__OBJECT_COLUMN:
             let column = text(statement.subname)
-            return self.renamed(
+            var result = self.renamed(
                 "ALTER TABLE \(quoted(name)) RENAME COLUMN \(quoted(column)) TO \(quoted(new))",
                 self.renameComments(on: name, to: new, column: column), sequencesOf: name
             ) { (name, $0 == column ? new : $0) }
+            result.redefinitions += self.storingNames(of: name)
+            return result
         case PG_QUERY__OBJECT_TYPE__OBJECT_TABCONSTRAINT:
             let old = QualifiedName.beside(name, text(statement.subname))
             if self.index(old)?.table == name {
@@ -91,8 +95,18 @@ extension Translator {
             sql: ["DROP INDEX \(quoted(name))", text] + self.renameComments(on: name, to: new), tag: tag, columns: [])
     }
 
+    /// For a table of an earlier release, or of SQLite's dialect, whose constraints must keep their names.
+    private func storingNames(of table: String) -> [Statement.Redefinition] {
+        guard self.schema.temporary[table] == nil,
+            var definition = TableDefinition(self.schema.tables[table]?.definition ?? ""),
+            definition.storeNames(of: table)
+        else { return [] }
+        return [.init(table: table, definition: definition.sql, place: 0)]
+    }
+
     private func namingKey(of table: String, _ name: String) -> [Statement.Redefinition] {
         guard var definition = TableDefinition(self.schema.tables[table]?.definition ?? "") else { return [] }
+        definition.storeNames(of: table)
         definition.setMarker(KeyName.mark, to: KeyName.marker(name))
         return [.init(table: table, definition: definition.sql, place: 0)]
     }

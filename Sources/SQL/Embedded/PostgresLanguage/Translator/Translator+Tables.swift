@@ -82,6 +82,11 @@ extension Translator {
         if statement.if_not_exists != 0, self.has(name, isTemporary: isTemporary) {
             return Statement(skipping: "CREATE TABLE")
         }
+        if var definition = TableDefinition("CREATE TABLE t (\(parts.joined(separator: ", ")))"),
+            definition.storeNames(of: name)
+        {
+            parts = definition.parts
+        }
         var end = try Self.end(statement.oncommit, isTemporary: isTemporary).rawValue
         let inline = try columns.flatMap(Self.constraints).first { $0.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY }
         if let key = tableKey ?? inline, key.deferrable == 0 { end += self.marker(of: key, in: name) }
