@@ -155,10 +155,16 @@ package final class ClientSocket {
 
     private func sendPlain(_ bytes: [UInt8]) throws(ClientError) {
         self.sentBytes += bytes.count
+        let isImpatient = Impatience.isSet && self.limitMilliseconds > 0
+        let flags = Int32(MSG_NOSIGNAL) | (isImpatient ? Int32(MSG_DONTWAIT) : 0)
         var sent = 0
         while sent < bytes.count {
-            let count = bytes[sent...].withUnsafeBytes {
-                Glibc.send(self.descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+            let count = bytes[sent...].withUnsafeBytes { Glibc.send(self.descriptor, $0.baseAddress, $0.count, flags) }
+            if isImpatient, count < 0, errno == EAGAIN {
+                let hasRoom = try Impatience.wait(
+                    for: POLLOUT, on: self.descriptor, milliseconds: self.limitMilliseconds)
+                guard hasRoom else { throw self.failure("send", ETIMEDOUT) }
+                continue
             }
             guard count > 0 else { throw self.failure("send", errno) }
             sent += count

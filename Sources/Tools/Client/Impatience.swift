@@ -19,7 +19,7 @@ package enum Impatience {
     /// For loops that try again.
     package static var objection: String? { Self.current?.objection() }
 
-    /// While `body` waits to connect or to receive, `objection` is asked ten times a second. It replaces an outer one.
+    /// While `body` waits to connect, send or receive, `objection` is asked ten times a second. It replaces an outer one.
     package static func with<Value>(_ objection: @escaping Objection, _ body: () throws -> Value) rethrows -> Value {
         try Self.$current.withValue(Scope(objection: objection), operation: body)
     }

@@ -12,8 +12,9 @@ import pytest
 from dialect.definitions import PROBES, SCHEMA
 from psycopg.conninfo import conninfo_to_dict
 
-from harness.nodes import ENVIRONMENT, HOST, TIMEOUT, eventually
+from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, eventually
 from harness.plain_postgres import PROGRAMS
+from harness.sickness import stopped
 from harness.testing import BINARY, PASSWORD
 
 CONVERT = ["space", "convert", "old", "--kind", "postgres"]
@@ -221,6 +222,29 @@ def test_an_interrupted_conversion_allows_writes_again(old):
     assert list(spaces(old)) == ["old"]
     with connect(old, node=2) as session:
         eventually("a write", lambda: outcome(session, "INSERT INTO note DEFAULT VALUES") is None)
+
+
+@pytest.mark.long
+def test_a_conversion_whose_node_freezes_allows_writes_again(old, tmp_path):
+    stand_in = tmp_path / "pg_dump"
+    stand_in.write_text(f'#!/bin/sh\necho waiting >&2\nread -r line < "$0.pipe"\nexec {PROGRAMS}/pg_dump "$@"\n')
+    stand_in.chmod(0o755)
+    os.mkfifo(tmp_path / "pg_dump.pipe")
+    with start_converting(old, PATH=f"{tmp_path}:{os.environ['PATH']}") as process:
+        await_step(process, "waiting")
+        sockets = subprocess.check_output(["ss", "--tcp", "--numeric", "--processes"], text=True).splitlines()
+        own = "".join(line for line in sockets if f"pid={process.pid}," in line)
+        contact = next(node for node in NODES if f":{old.port(node, 'postgres')} " in own)
+        with stopped(old.pid(contact)):
+            (tmp_path / "pg_dump.pipe").write_text("go\n")
+            try:
+                assert process.wait(TIMEOUT) == 1
+            finally:
+                process.kill()
+            assert f"node {contact} does not answer" in process.stderr.read()
+            with connect(old, node=contact % len(NODES) + 1) as session:
+                eventually("a write", lambda: outcome(session, "INSERT INTO note DEFAULT VALUES") is None)
+    eventually("the node", old.is_up)
 
 
 @pytest.mark.long

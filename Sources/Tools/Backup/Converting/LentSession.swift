@@ -19,9 +19,10 @@ final class LentSession: @unchecked Sendable {
     /// For the program's `--dbname`.
     var address: String { "host=@\(self.name) port=5432 dbname=lent user=lent" }
 
-    init(_ session: PostgresClient) throws {
+    /// - Parameter objection: a reason to stop waiting for the session, which ends the program's connection.
+    init(_ session: PostgresClient, unless objection: @escaping Impatience.Objection) throws {
         self.session = session
-        guard self.listen(), startThread(stackBytes: 1 << 20, { self.serve() }) else {
+        guard self.listen(), startThread(stackBytes: 1 << 20, { Impatience.with(objection, self.serve) }) else {
             throw BackupError("cannot open a socket for pg_dump")
         }
     }

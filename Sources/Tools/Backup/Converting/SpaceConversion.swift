@@ -64,8 +64,8 @@ package final class SpaceConversion {
         defer { if outcome.kept_as == nil { self.giveUp(hasMark: !isDry) } }
         try self.stage(like: live)
         if !isDry { try self.stopWrites() }
-        try DropWatch(self.stagedName, in: self.cluster).run(unless: interruption) {
-            try self.copyAndCompare(&outcome, isDry: isDry)
+        try self.watchingNode(unless: interruption) { objection in
+            try self.copyAndCompare(&outcome, isDry: isDry, objection)
         }
         if let reason = interruption() { throw ClientError(description: reason) }
         guard !isDry, outcome.obstacles.isEmpty else { return outcome }
@@ -130,12 +130,29 @@ package final class SpaceConversion {
 
     // MARK: The copy
 
-    private func copyAndCompare(_ outcome: inout Outcome, isDry: Bool) throws {
+    /// Writes are stopped meanwhile, so the conversion gives up if the node that has its sessions goes silent.
+    private func watchingNode(
+        unless interruption: @escaping Impatience.Objection, _ body: (@escaping Impatience.Objection) throws -> Void
+    ) throws {
+        let silence = SilenceWatch(of: try self.cluster.preferred(), in: self.cluster)
+        let objection: Impatience.Objection = { interruption() ?? silence.objection() }
+        do {
+            try DropWatch(self.stagedName, in: self.cluster).run(unless: objection) { try body(objection) }
+        } catch {
+            guard let reason = silence.objection() else { throw error }
+            self.cluster.refresh()
+            throw BackupError("\(reason), so '\(self.name)' stays as it was: repeat the command")
+        }
+    }
+
+    private func copyAndCompare(_ outcome: inout Outcome, isDry: Bool, _ objection: @escaping Impatience.Objection)
+        throws
+    {
         // The schema may have changed before the writes stopped.
         outcome.obstacles = try self.obstaclesInSchema()
         guard outcome.obstacles.isEmpty else { return }
         self.announce("copying")
-        let session = try LentSession(self.connectToSource())
+        let session = try LentSession(self.connectToSource(), unless: objection)
         defer { session.end() }
         if let refusal = try self.copy.loadDump(of: session.address, after: Self.header) {
             outcome.obstacles = ["PostgreSQL refuses the copy: \(refusal)"]
