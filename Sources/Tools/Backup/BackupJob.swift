@@ -3,6 +3,7 @@ package import BackupFormat
 import Client
 import Glibc
 import Platform
+import Replication
 
 /// Is told what is being done, such as "saving photos", and how many more bytes are done. It throws to cancel.
 package typealias BackupProgress = (_ activity: String, _ bytes: Int) throws -> Void
@@ -11,6 +12,11 @@ package typealias BackupProgress = (_ activity: String, _ bytes: Int) throws -> 
 package struct BackupJob {
     /// Of one space. Attempts that fail before they have read anything do not count.
     private static let maxAttempts = 3
+    /// So many dumps of a space give way to migrations, after the pinned one. The next keeps its locks, or an application
+    /// that always truncates a busy table would never be saved.
+    private static let maxYields = 3
+    /// Migrations come in series, and the next dump would be in the way of the next one.
+    private static let secondsAfterYield = 5
     private static let maxReasonBytes = 300
 
     /// It belongs to the cluster's own series, so a new, empty cluster never deletes the backups of the one that it replaces.
@@ -114,7 +120,8 @@ package struct BackupJob {
                 if let pin = moment.takePin(of: space), try self.save(space, from: pin, to: backup, progress) {
                     pinned.insert(space.name)
                 } else {
-                    try self.save(space, to: backup, progress)
+                    let mayYield = space.kind == .postgres && moment.isKnownToNodes
+                    try self.save(space, yieldingUpTo: mayYield ? Self.maxYields : 0, to: backup, progress)
                 }
             }
         }
@@ -139,7 +146,8 @@ package struct BackupJob {
         do {
             try self.attempt(space, to: backup, SpaceWatch(space, access: self.cluster.access), progress, pin)
             return true
-        } catch is ClientError {
+        } catch let error as ClientError {
+            if error.isOfYieldedDump { try self.pauseAfterYield(of: space, progress) }
             try self.checkCancellation()
             self.cluster.refresh()
             return false
@@ -147,14 +155,25 @@ package struct BackupJob {
     }
 
     /// Tries again after a failover. Leaves out a space that is dropped meanwhile.
-    private func save(_ space: SpaceDefinition, to backup: BackupWriter, _ progress: @escaping BackupProgress) throws {
+    private func save(
+        _ space: SpaceDefinition, yieldingUpTo maxYields: Int, to backup: BackupWriter,
+        _ progress: @escaping BackupProgress
+    ) throws {
         let watch = SpaceWatch(space, access: self.cluster.access)
         var attempts = 0
+        var yields = 0
         while true {
             do {
                 return try self.attempt(space, to: backup, watch, progress) {
-                    try self.cluster.contents(of: space).save(to: $0, series: self.series)
+                    guard yields < maxYields else {
+                        return try self.cluster.contents(of: space).save(to: $0, series: self.series)
+                    }
+                    try PostgresContents(cluster: self.cluster, name: space.name).saveYielding(to: $0)
                 }
+            } catch let error as ClientError where error.isOfYieldedDump && yields < maxYields {
+                yields += 1
+                try self.pauseAfterYield(of: space, progress)
+                watch.noteProgress()
             } catch let error as ClientError {
                 if watch.hasAttemptRead { attempts += 1 }
                 guard attempts < Self.maxAttempts, watch.allowsAnotherAttempt, self.cancellation() == nil else {
@@ -165,6 +184,14 @@ package struct BackupJob {
                 guard !self.isDropped(space) else { return }
                 guard watch.allowsAnotherAttempt else { throw error }
             }
+        }
+    }
+
+    private func pauseAfterYield(of space: SpaceDefinition, _ progress: BackupProgress) throws {
+        for _ in 0..<Self.secondsAfterYield {
+            try self.checkCancellation()
+            try progress("saving \(space.name)", 0)
+            self.cluster.host.sleep(.seconds(1))
         }
     }
 

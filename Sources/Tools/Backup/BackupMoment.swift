@@ -30,14 +30,12 @@ final class BackupMoment {
     /// Those that may have a snapshot which nothing else will drop.
     private var buckets: [String] = []
     private var renewedAt = monotonicNow()
-    /// The spaces whose pins have locks on tables.
-    private var locking: [String] = []
-    private var lockWatch: LockWatch
+    /// Whether the nodes have answered as those of version 10 do, even if no space could join.
+    private(set) var isKnownToNodes = false
 
     init(in cluster: ClusterClient, series: String) {
         self.cluster = cluster
         self.links = NodeLinks(cluster)
-        self.lockWatch = LockWatch(cluster)
         self.series = series
         self.label = BucketContents.newLabel(in: series)
         self.nodes = MomentLinks(to: cluster.nodes.map(\.id), over: self.links)
@@ -55,6 +53,7 @@ final class BackupMoment {
         let sources = self.sources(of: spaces)
         let streams = sources.values.flatMap { $0.map(\.stream) }
         guard !streams.isEmpty else { return }
+        self.isKnownToNodes = true
         let deadline = monotonicNow() + Self.patienceForCheckpoints
         // The long wait comes before PostgreSQL's tables are locked.
         try self.awaitCheckpoints(of: streams, until: deadline, check: check)
@@ -68,23 +67,17 @@ final class BackupMoment {
             guard !own.isEmpty, !own.contains(nil) else { continue }
             self.pins[space.name] = self.pin(of: space, heldBy: own.compactMap { $0 }, sessions[space.name])
         }
-        self.locking = spaces.filter { $0.kind == .postgres && self.pins[$0.name] != nil }.map(\.name)
     }
 
     /// Each is given out once.
     func takePin(of space: SpaceDefinition) -> Pin? {
         guard let pin = self.pins.removeValue(forKey: space.name) else { return nil }
         self.buckets.removeAll { $0 == space.name }
-        self.locking.removeAll { $0 == space.name }
         return pin
     }
 
     /// To be called as the backup makes progress. The nodes delete the checkpoints of a backup that has died.
-    ///
-    /// A pin that keeps clients waiting before its turn is given up.
     func renew() {
-        for name in self.lockWatch.blocking(among: self.locking) { self.pins[name] = nil }
-        self.locking.removeAll { self.pins[$0] == nil }
         guard monotonicNow() - self.renewedAt >= Self.renewal else { return }
         self.tellNodes(.keep(token: self.nodes.token))
         self.renewedAt = monotonicNow()

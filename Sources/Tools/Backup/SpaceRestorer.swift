@@ -213,7 +213,7 @@ final class SpaceRestorer {
     func withoutRevokedRoles(_ order: Order) throws -> Order {
         let (name, wanted) = (order.definition.name, order.definition.settings)
         let allowsRoles = wanted.allowsRoles ?? (wanted.postgresVersion ?? 0 >= Self.firstVersionAllowingRoles)
-        guard order.keepsCredentials, allowsRoles,
+        guard allowsRoles,
             try self.space(named: order.source.space.definition.name)?.postgres?.allows_roles == false
         else { return order }
         self.warn("\(name) keeps --no-allow-roles, although its writers could create roles at that time")

@@ -164,7 +164,7 @@ def test_a_table_that_is_truncated_during_the_backup_keeps_its_rows(live, tmp_pa
 def test_a_space_that_cannot_join_is_saved_later_and_named(live, tmp_path):
     cluster, kintsugi = live
     words = [BINARY, "backup", "create", tmp_path / "vault", *kintsugi.flags]
-    waiting = "select pid from pg_stat_activity where application_name = 'pg_dump'"
+    waiting = "select pid from pg_stat_activity where application_name like 'pg_dump%'"
     with stock() as session, stock() as observer:
         session.execute("create table busy (id int)")
         earlier = set(observer.execute(waiting))

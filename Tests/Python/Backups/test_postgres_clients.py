@@ -1,13 +1,15 @@
 """What backups and restores must not do to the clients of stock PostgreSQL."""
 
+import json
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
 import pytest
 from archiving import StockRows, archived, moment
 
-from harness.nodes import ENVIRONMENT, eventually
+from harness.nodes import ENVIRONMENT, TIMEOUT, eventually
 from harness.testing import BINARY, PORT, one_node
 
 REDIS = PORT + 1
@@ -43,6 +45,39 @@ def test_a_migration_does_not_wait_for_the_backup_of_another_space(kintsugi, tmp
                 backup.kill()
         for session in first, second:
             session.execute("drop table filler")
+
+
+def test_readers_do_not_queue_behind_migrations_during_a_backup(kintsugi, tmp_path):
+    words = [BINARY, "backup", "create", tmp_path, "--space", "first", "--max-rate", "4mb", "--json", *kintsugi.flags]
+    copying = "select from pg_stat_progress_copy"
+    locks = "select granted from pg_locks where relation = 'items'::regclass"
+    with connect(kintsugi, "first") as migrator, connect(kintsugi, "first") as reader, ThreadPoolExecutor() as pool:
+        migrator.execute("create unlogged table filler as select repeat('x', 1000) from generate_series(1, 60000)")
+        with subprocess.Popen(words, env=ENVIRONMENT, stdout=subprocess.PIPE) as backup:
+            # The first gives way as the backup's pin, and the second as its copy of another moment.
+            for column in ("one", "two"):
+                eventually("the dump", lambda: reader.execute(copying).fetchall())
+                migration = pool.submit(migrator.execute, f"alter table items add column {column} int")
+                eventually("the migration's wait", lambda: (False,) in reader.execute(locks).fetchall())
+                reader.execute("table items")
+                migration.result()
+            saved = json.loads(backup.communicate(timeout=2 * TIMEOUT)[0])
+        migrator.execute("drop table filler")
+    assert backup.returncode == 0
+    kintsugi("backup", "restore", tmp_path, "--id", saved["id"], "--space", "first", "--as", "migrated")
+    with connect(kintsugi, "migrated") as restored:
+        assert restored.execute("select count(*) from filler").fetchone() == (60000,)
+        restored.execute("select one, two from items")
+
+
+def test_a_whole_restore_does_not_give_back_the_right_to_create_roles(tmp_path):
+    with one_node(tmp_path / "k", PORT + 20) as kintsugi:
+        kintsugi("space", "create", "shop", "--kind", "postgres", "--allow-roles")
+        kintsugi("backup", "create", tmp_path / "vault")
+        kintsugi("space", "alter", "shop", "--no-allow-roles")
+        restored = kintsugi("backup", "restore", tmp_path / "vault", "--replace")
+        assert any("--no-allow-roles" in warning for warning in restored["warnings"])
+        assert kintsugi("space", "list")["spaces"][-1]["postgres"]["allows_roles"] is False
 
 
 def test_a_restore_does_not_give_back_the_right_to_create_roles(kintsugi, tmp_path, key):

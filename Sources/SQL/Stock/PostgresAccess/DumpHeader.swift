@@ -9,6 +9,8 @@ package struct DumpHeader: Sendable {
     package static let refusalCode = "55000"
     /// That of a restore that has stored all but the objects that failed.
     package static let partialCode = "22000"
+    /// That of a dump that was ended because its locks kept clients waiting.
+    package static let yieldCode = "55P03"
 
     private let json: String
 

@@ -10,7 +10,8 @@ import Replication
 /// The primary's end of a backup or restore. It runs `pg_dump` or `pg_restore`, so the client needs neither.
 ///
 /// The client sends the query `DUMP`, `RESTORE` or `IMPORT`, and the archive travels as the data of a `COPY`, after a
-/// `DumpHeader`. A backup sends `PIN` before its `DUMP`, to choose the dump's moment.
+/// `DumpHeader`. A backup sends `PIN` before its `DUMP`, to choose the dump's moment. Such a dump, and that of
+/// `DUMP YIELDING`, is a `YieldingDump`.
 struct Archive {
     /// In the startup message of such a session.
     static let parameter = "kintsugi.archive"
@@ -36,8 +37,9 @@ struct Archive {
         try self.send(PostgresMessage(kind: "R", body: [0, 0, 0, 0]), Self.ready)
         do {
             switch try self.client.readMessage(self.keepWaiting).body {
-            case PostgresMessage.strings(["DUMP"]): try self.dump()
-            case PostgresMessage.strings(["PIN"]): try self.dumpMoment()
+            case PostgresMessage.strings(["DUMP"]): try self.dump(yielding: nil)
+            case PostgresMessage.strings(["DUMP YIELDING"]): try self.yielding(self.dump)
+            case PostgresMessage.strings(["PIN"]): try self.yielding(self.dumpMoment)
             case PostgresMessage.strings(["RESTORE"]): try self.restore(isImport: false)
             case PostgresMessage.strings(["IMPORT"]): try self.restore(isImport: true)
             case PostgresMessage.strings(["BASE"]): try self.copyFiles()
@@ -49,24 +51,35 @@ struct Archive {
             // The client keeps the space, so this is an acknowledgement. It fails if the errors came of a failover.
             try self.gate.hold()
             try self.send(.fatal(DumpHeader.partialCode, "\(errors)", hint: "See the primary's pg_restore.log."))
+        } catch let reason as YieldingDump.GaveWay {
+            try self.send(.fatal(DumpHeader.yieldCode, "\(reason)", hint: "Take the dump again."))
         } catch {
             let code = error is DumpRestore.Refused ? DumpHeader.refusalCode : "58000"
             try self.send(.fatal(code, "\(error)", hint: "See the primary's postgres.log."))
         }
     }
 
-    private func dump() throws {
+    private func yielding(_ dump: (YieldingDump) throws -> Void) throws {
+        let yielding = YieldingDump()
+        try yielding.run(in: self.space) { try dump(yielding) }
+    }
+
+    private func dump(yielding: YieldingDump?) throws {
         try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]))
         try self.send(self.header(in: AdminSession(self.space.directory.connect(), in: self.space)))
-        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, self.sendOutput)
+        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, applicationName: yielding?.name) { tool in
+            try self.sendOutput(of: tool, yielding: yielding)
+        }
         try self.send(PostgresMessage(kind: "c", body: []))
     }
 
     /// Says when the tables are locked. The `DUMP` that follows is of the instant at which it arrives, and an empty message says
     /// that this has passed. The locks stay until the client has read all.
-    private func dumpMoment() throws {
+    private func dumpMoment(yielding: YieldingDump) throws {
         let listener = try DumpListener(in: self.space.directory)
-        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, port: listener.port) { tool in
+        try self.tools.run(
+            "pg_dump", Self.dumpOptions, as: Role.superuser, port: listener.port, applicationName: yielding.name
+        ) { tool in
             let keepWaiting = within(Self.patienceForMoment, while: self.keepWaiting)
             let session = try DumpSession(listener, of: self.space, keepWaiting)
             try self.send(Self.ready)
@@ -82,7 +95,7 @@ struct Archive {
             guard let first = try? tool.read(1, self.keepWaiting) else { return }
             try session.checkTables()
             try self.send(header + first)
-            try self.sendOutput(of: tool)
+            try self.sendOutput(of: tool, yielding: yielding)
         }
         try self.send(PostgresMessage(kind: "c", body: []))
     }
@@ -98,7 +111,7 @@ struct Archive {
         let start = try WALFeed.end(in: AdminSession(self.space.directory.connect()), term: self.gate.term)
         let tables = try WALFeed.tables(of: self.space) + ((try? TableNote.rowCounts(of: self.space)) ?? [])
         let options = ["--pgdata=-", "--format=tar", "--wal-method=none", "--checkpoint=fast", "--no-manifest"]
-        try self.tools.run("pg_basebackup", options, as: Role.superuser, self.sendOutput)
+        try self.tools.run("pg_basebackup", options, as: Role.superuser) { try self.sendOutput(of: $0) }
 
         // The files have changes up to here. If a failover took those back, the copy would be of no history.
         let end = try WALFeed.position("flush", in: AdminSession(self.space.directory.connect()))
@@ -109,11 +122,12 @@ struct Archive {
         try self.send(PostgresMessage(kind: "d", body: base.encoded), PostgresMessage(kind: "c", body: []))
     }
 
-    private func sendOutput(of tool: Wire) throws {
+    private func sendOutput(of tool: Wire, yielding: YieldingDump? = nil) throws {
         while let first = try? tool.read(1, self.keepWaiting) {
             var rest: [UInt8] = []
             if tool.hasUnread { try tool.receive(into: &rest) }
             try self.send(PostgresMessage(kind: "d", body: first + rest))
+            yielding?.noteProgress()
         }
         guard self.keepWaiting() else { throw Failure("the primary has changed") }
     }

@@ -18,7 +18,7 @@ struct ClientTools {
     /// `body` gets the tool's standard input and output.
     func run(
         _ tool: String, _ options: [String], as role: String, port: Int = CopyDirectory.serverPort,
-        _ body: (Wire) throws -> Void
+        applicationName: String? = nil, _ body: (Wire) throws -> Void
     ) throws {
         let version = self.space.record.specification?.version
         guard let programs = Installation.all(in: self.space.node.programs).first(where: { $0.version == version })
@@ -27,6 +27,7 @@ struct ClientTools {
         }
         let database =
             "--dbname=host=\(ChildProcess.home)/run port=\(port) dbname=\(self.space.name) user=\(role) "
+            + "application_name='\(applicationName ?? tool)' "
             + "options='-c default_transaction_read_only=off -c idle_session_timeout=0 -c role=none -c array_nulls=on "
             + "-c synchronous_commit=on'"
         let home = try Files.open(self.space.directory.path, O_RDONLY | O_DIRECTORY)

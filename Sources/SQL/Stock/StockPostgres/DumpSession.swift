@@ -54,7 +54,11 @@ final class DumpSession: @unchecked Sendable {
     func resume(while isWanted: @escaping @Sendable () -> Bool) throws {
         try self.tool.send(self.withheld)
         let thread = JoinableThread()
-        thread.start(name: "pg-dump") { Relay(client: self.tool, server: self.server, isWanted: isWanted).run() }
+        thread.start(name: "pg-dump") {
+            Relay(client: self.tool, server: self.server, isWanted: isWanted).run()
+            // Others still hold this session, and `pg_dump` would go on waiting for a backend that has ended.
+            shutdown(self.tool.socket, Int32(SHUT_RDWR))
+        }
         thread.detach()
     }
 

@@ -23,6 +23,11 @@ struct PostgresContents: SpaceContents {
         try self.connect(Self.timeoutMilliseconds.dump).copyOut("DUMP") { try writer.write($0) }
     }
 
+    /// The primary ends this dump if it keeps clients waiting. That needs nodes of version 10.
+    func saveYielding(to writer: SpaceWriter) throws {
+        try self.connect(Self.timeoutMilliseconds.dump).copyOut("DUMP YIELDING") { try writer.write($0) }
+    }
+
     func restore(from reader: SpaceReader, warn: (String) -> Void) throws {
         var errors: String?
         do {
@@ -80,6 +85,10 @@ struct PostgresContents: SpaceContents {
         client.limit(timeout)
         return client
     }
+}
+
+extension ClientError {
+    var isOfYieldedDump: Bool { self.code == DumpHeader.yieldCode }
 }
 
 extension ClusterClient {
