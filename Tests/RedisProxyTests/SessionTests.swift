@@ -145,13 +145,29 @@ import Testing
         #expect(self.script.isClosed)
     }
 
-    @Test func withoutANodeTheClientGetsHonestErrorsAfterThirtySeconds() {
+    @Test func withoutANodeTheConnectionEndsAfterThirtySeconds() {
         self.script.ask("INCR a", "GET a", "INCR b")
         self.script.answer(":0")
         for _ in 0..<30 { self.script.loseLink() }
-        #expect(self.script.got() == [])
+        #expect(!self.script.isClosed)
         self.script.wait(seconds: 1)
-        #expect(self.script.got() == ["-UNKNOWN", "-NOQUORUM", "-NOQUORUM"])
+        #expect(self.script.got() == [])
+        #expect(self.script.isClosed)
+    }
+
+    @Test func withoutANodeALoneRequestThatHasNotRunMayBeRepeated() {
+        self.script.ask("GET a")
+        for _ in 0..<30 { self.script.loseLink() }
+        self.script.wait(seconds: 1)
+        #expect(self.script.got() == ["-LOADING"])
+        #expect(self.script.isClosed)
+    }
+
+    @Test func aWaitingWorkerLosesItsConnectionWithoutAnError() {
+        self.script.ask("BRPOP q 0")
+        self.script.answer(":0")
+        self.script.move(to: "+restored default")
+        #expect(self.script.got() == [])
         #expect(self.script.isClosed)
     }
 

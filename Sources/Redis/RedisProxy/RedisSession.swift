@@ -193,7 +193,7 @@ package struct RedisSession {
     /// To be called many times a second.
     package mutating func tick(now: Instant) {
         guard self.mode == .following, let since = self.unservedSince else { return }
-        guard now - since < self.patience else { return self.giveUp(because: "no node has served the proxy in time") }
+        guard now - since < self.patience else { return self.giveUpAfterOutage() }
         self.advance(now)
     }
 
@@ -426,8 +426,18 @@ package struct RedisSession {
         self.giveUp(with: .error("NOQUORUM nothing was written: \(reason)"))
     }
 
+    /// Job queues outlast an outage of Redis by reconnecting, but exit at an error that they do not know. So the client
+    /// only loses its connection, which leaves each outcome open. As at a node, a lone request that has certainly not
+    /// taken effect gets `LOADING`, which libraries take for a reason to try again.
+    private mutating func giveUpAfterOutage() {
+        guard self.requests.all.count == 1, self.requests.all.first?.isInDoubt == false else { return self.close() }
+        self.giveUp(with: .error("LOADING NOQUORUM nothing was written: no node has served the proxy in time"))
+    }
+
     /// - Parameter error: for the requests that have certainly not taken effect.
     private mutating func giveUp(with error: [UInt8]) {
+        // A worker that waits for a job would exit at `UNKNOWN`, and reconnects if its connection just ends.
+        if self.requests.all.first?.mayTakeJob == true { return self.close() }
         let unknown = [UInt8].error("UNKNOWN the command may or may not take effect: its node has failed")
         for request in self.requests.all { self.effects.append(.reply(request.isInDoubt ? unknown : error)) }
         self.close()

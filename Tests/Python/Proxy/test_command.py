@@ -154,6 +154,21 @@ def test_a_users_sessions_wait_for_a_restart_of_all_nodes(cluster: Cluster, tmp_
         assert [answer.result().fetchone() for answer in answers] == [(1,)] * len(sessions)
 
 
+@pytest.mark.long
+def test_workers_get_a_connection_error_from_a_long_outage(cluster: Cluster, proxy: Proxy) -> None:
+    worker, reader = proxy.client(), proxy.client()
+    worker.connection.send_command("BRPOP", "outage", 0)
+    eventually("the wait", lambda: reader.info("clients")["blocked_clients"])
+    cluster.stop(*NODES)
+    try:
+        reader.connection.send_command("GET", "outage")
+        for client in (worker, reader):
+            with pytest.raises(redis.ConnectionError):
+                client.connection.read_response()
+    finally:
+        cluster.start(*NODES)
+
+
 def test_a_reader_gets_the_nodes_own_refusal(cluster: Cluster, tmp_path: Path) -> None:
     file, password = add_user(cluster, "reports", "read", tmp_path)
     with Proxy(BINARY, file, PROXY_PORT, password) as proxy:

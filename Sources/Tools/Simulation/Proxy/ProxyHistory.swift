@@ -138,6 +138,11 @@ final class ProxyHistory: WorldPart {
         }
     }
 
+    /// The proxy has closed the client without an answer, so the request may have taken effect.
+    func leaveOpen(_ question: Question, slot: Int) throws {
+        try self.answer(question, with: Array("-UNKNOWN".utf8), slot: slot, isLast: true)
+    }
+
     private func checkCount(_ reply: [UInt8], slot: Int) throws {
         guard let count = Clients.number(reply.dropFirst().dropLast(2)), let last = self.counters[slot]?.value else {
             throw Self.misfit(.count, reply)

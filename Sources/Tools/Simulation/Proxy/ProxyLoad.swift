@@ -113,7 +113,9 @@ final class ProxyLoad: WorldPart, SimulatedLoad {
             try self.history.answer(question, with: reply, slot: application.slot, isLast: isClosed)
             if self.phase != .faults, reply.first != UInt8(ascii: "-") { application.isServedSinceHealing = true }
         }
-        if isClosed { self.noteClosed(application) }
+        guard isClosed else { return }
+        for question in application.owed { try self.history.leaveOpen(question, slot: application.slot) }
+        self.noteClosed(application)
     }
 
     private func noteClosed(_ application: Application) {
