@@ -67,12 +67,19 @@ extension RedisServer {
         switch notice {
         case .message(let kind, let channel, let message): self.publish(kind, channel, message, to: clients)
         case .changed(let isByKey, let key, let event):
-            let database = clients.firstDatabase + key.database
-            let channel =
-                isByKey ? "__keyspace@\(database)__:".utf8 + key.key : "__keyevent@\(database)__:".utf8 + event
-            self.publish(.channel, channel, isByKey ? event : key.key, to: clients) { connection in
-                connection.port != .cluster || self.isMaster(of: key.key, in: clients.space)
+            func announce(inDatabase number: Int, to hears: (RedisConnection) -> Bool) {
+                let channel =
+                    isByKey ? "__keyspace@\(number)__:".utf8 + key.key : "__keyevent@\(number)__:".utf8 + event
+                self.publish(.channel, channel, isByKey ? event : key.key, to: clients) { connection in
+                    hears(connection) && (connection.port != .cluster || self.isMaster(of: key.key, in: clients.space))
+                }
             }
+            // Each client hears the number by which it knows the database.
+            let hasTwoNumbers = key.database == 0 && clients.firstDatabase != 0
+            announce(inDatabase: clients.firstDatabase + key.database) {
+                !hasTwoNumbers || !$0.takesForZero(clients.space)
+            }
+            if hasTwoNumbers { announce(inDatabase: 0) { $0.takesForZero(clients.space) } }
         case .slow, .invalidated, .scriptRead, .numberedMessage, .messageCount: break
         case .settled(let command):
             guard clients.waiting.clients[client] != nil else { return }

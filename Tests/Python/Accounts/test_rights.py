@@ -231,6 +231,21 @@ def test_a_node_that_was_paused_refuses_a_dropped_master_key(tmp_path):
             assert {write.result() for write in writes} <= {"403", "503"}
 
 
+def test_keyspace_events_have_the_number_by_which_a_client_knows_its_cache(second):
+    number = second.ask("space", "create", "timers")["spaces"][-1]["number"]
+    user = second.ask("user", "add", "timers", "--space", "timers", "--can", "write")
+    second.redis(None, f"SELECT {number}", "CONFIG SET notify-keyspace-events Ex")
+    for database in (0, number):
+        client = redis.Redis(HOST, int(second.port("redis")), database, username="timers", password=user["password"])
+        with client, client.pubsub() as subscriber:
+            subscriber.psubscribe("__keyevent@*__:expired")
+            assert subscriber.get_message(timeout=TIMEOUT)["type"] == "psubscribe"
+            for key in (b"first", b"second"):
+                client.set(key, 1, px=1)
+                event = subscriber.get_message(timeout=TIMEOUT)
+                assert (event["channel"], event["data"]) == (f"__keyevent@{database}__:expired".encode(), key)
+
+
 def test_a_user_with_rights_in_one_cache_starts_there(second):
     for name in ["chat", "jobs"]:
         second.ask("space", "create", name)

@@ -50,6 +50,11 @@ extension RedisConnection {
         return account.has(.read, in: self.server.name(of: first))
     }
 
+    /// Whether the client is in this cache as its database 0.
+    func takesForZero(_ space: GroupID) -> Bool {
+        self.port == .plain && !self.state.hasChosenSpace && self.space == space
+    }
+
     /// The number that a client means by this one in SELECT. Pools select 0 when they take a connection back.
     func number(meantBy index: Int64) -> Int64 {
         index == 0 ? self.numberOfFirstSpace(of: self.state.user?.login.account) : index
