@@ -186,7 +186,7 @@ import Testing
         CommandCoding.encode(.exec, arguments).withUnsafeBytes {
             #expect(machine.apply($0, index: 2, reply: &reply))
         }
-        #expect(reply.bytes.count < CacheMachine.maxTransactionReplyBytes + 1000)
+        #expect(reply.bytes.count < CacheMachine.earlierWriteReplyBytes + 1000)
         let tail = String(decoding: reply.bytes.suffix(170), as: UTF8.self)
         #expect(
             tail.hasSuffix(
@@ -209,8 +209,7 @@ import Testing
         let get = CommandCoding.encode(.get, [bytes("large1")])
         #expect(expected(.exec, [[0, 0, 0, 0], get, get]) == 6 << 20)
         #expect(
-            expected(.exec, [[0, 0, 0, 0]] + Array(repeating: get, count: 50))
-                == CacheMachine.maxTransactionReplyBytes)
+            expected(.exec, [[0, 0, 0, 0]] + Array(repeating: get, count: 50)) == 16 << 20)
     }
 
     /// Each command that a script calls begins anew, also where the script has paused just before.

@@ -80,8 +80,16 @@ extension CacheMachine {
     ]
 
     @Test(arguments: 0..<2) func aBacklogThatCannotBeReturnedStays(collector: Int) {
+        self.push(megabytes: 68, to: "events")
+        self.expectRefusal(of: Self.collectors[collector], saying: "more than 64 MiB")
+    }
+
+    @Test(arguments: 0..<4) func aWriteReturnsMoreThanItDidInVersion9(collector: Int) {
+        let pops = [Self.command("lpop events 99"), Self.transaction(["rpop events 99"])]
         self.push(megabytes: 17, to: "events")
-        self.expectRefusal(of: Self.collectors[collector], saying: "more than 16 MiB")
+        let replyBytes = self.run((Self.collectors + pops)[collector]).utf8.count
+        #expect(replyBytes > 17_000_000)
+        #expect(self.machine.ask("exists", "events") == ":0\r\n")
     }
 
     @Test(arguments: [false, true]) func whatOnlyReadsReturnsAsMuchAsAPlainRead(isRead: Bool) {
@@ -165,6 +173,16 @@ extension CacheMachine {
         #expect(self.run(Self.script("return R('rpush', 'active', R('lpop', 'waiting'))")) == ":2\r\n")
         #expect(self.run(Self.script("R('lpop', 'active') return R('incr', 'done')")) == ":1\r\n")
         #expect(self.run(Self.transaction(["expire waiting 99", "flushall"])) == "*2\r\n:1\r\n+OK\r\n")
+    }
+
+    @Test func aWorkerOfAFullCacheMayBeginWithAWriteThatAdds() {
+        self.push(megabytes: 20, to: "waiting")
+        self.leaveRoom(-1000)
+        let heartbeat = "R('zadd', 'workers', 1, 'w') "
+        self.expectRefusal(of: Self.script(heartbeat + "R('rpush', 'waiting', 1)"), saying: Self.outOfMemory)
+        self.expectRefusal(of: Self.script("R('rpush', 'waiting', 1)"), saying: Self.outOfMemory)
+        #expect(self.run(Self.script("R('rpoplpush', 'waiting', 'active') return R('set', 'lock', 1)")) == "+OK\r\n")
+        #expect(self.run(Self.script(heartbeat + "return R('rpush', 'active', R('lpop', 'waiting'))")) == ":2\r\n")
     }
 
     @Test func workersHaveRoomThatProducersCannotUseUp() {

@@ -121,6 +121,8 @@ public struct Call {
     /// News for this node alone, such as a published message, a key that is ready, or contents to keep or delete. Notices leave
     /// before the reply. They are not given again when the log is replayed.
     public var notices: [[UInt8]] = []
+    /// A limit of the state has refused the command. If that goes on, the client's node shows it in the verdict.
+    package var hasMetLimit = false
 
     public init(
         index: LogIndex = 0, time: WallTime = WallTime(nanoseconds: 0), random: UInt64 = 0, clock: WallTime? = nil,

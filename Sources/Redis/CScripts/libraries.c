@@ -49,6 +49,7 @@ static int call(lua_State *L, int raises) {
         buffer_put(&script->output, word, size);
     }
     script->output_count = (uint32_t)count;
+    script->catches_errors = !raises;
     lua_settop(L, 0);
     leave(KINTSUGI_SCRIPT_CALL);
     push_reply(L, &script->answer, script->version);

@@ -380,6 +380,8 @@ const uint8_t *kintsugi_script_output(const kintsugi_script *script, size_t *siz
 
 uint32_t kintsugi_script_output_count(const kintsugi_script *script) { return script->output_count; }
 
+int kintsugi_script_catches_errors(const kintsugi_script *script) { return script->catches_errors; }
+
 void kintsugi_script_answer(kintsugi_script *script, const void *bytes, size_t size) {
     script->answer.count = 0;
     buffer_put(&script->answer, bytes, size);

@@ -27,6 +27,8 @@ struct kintsugi_script {
     int version;
     buffer output;
     uint32_t output_count;
+    /// The call in `output` is one of `redis.pcall`.
+    int catches_errors;
     buffer answer;
     /// What a library function builds. The script owns it, as an error or the end of its work may come at any step.
     buffer scratch;

@@ -28,6 +28,7 @@ extension CacheMachine: StateMachine, DigestedState {
             self.giveNotices(to: &call)
         }
         guard self.apply(command, index: call.index, random: call.random, reply: &reply) else { return .paused }
+        if exchange(&self.hasUndoneAttempt, with: false) { call.hasMetLimit = true }
         if let ticket { self.keep(reply.bytes, for: ticket, of: command) }
         return .done
     }

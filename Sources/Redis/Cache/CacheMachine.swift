@@ -130,6 +130,8 @@ package final class CacheMachine {
     package internal(set) var isPaused = false
     var long = LongCommand()
     @exclusivity(unchecked) var attempt = Attempt()
+    /// Until the call that has run the attempt is told.
+    @exclusivity(unchecked) var hasUndoneAttempt = false
     @exclusivity(unchecked) var undo = UndoLog()
     /// Only tests change them, because all replicas must have the same.
     @exclusivity(unchecked) package var limits = AttemptLimits()

@@ -73,8 +73,10 @@ extension CacheMachine {
     /// because a short command can name one long value any number of times. `XAUTOCLAIM` does not fail: it stops after
     /// the entry that passes the limit, and returns a cursor.
     package static let maxReplyBytes = 64 << 20
-    /// Bytes of the reply of a transaction or script that writes, or of a pop. It is in the state until its client has had it.
-    package static let maxTransactionReplyBytes = 16 << 20
+    /// Before version 10, the bytes of the reply of a transaction or script that writes, or of a pop.
+    package static let earlierWriteReplyBytes = 16 << 20
+    /// What a transaction is expected to answer at most. A node sends such a one alone (`OriginStream.maxReplyBytes`).
+    private static let largeReplyBytes = 16 << 20
 
     /// How large the reply of a command that enters the log may be, as far as the state of now tells; 0 where it is small.
     /// O(keys), or O(1) for a transaction of many commands.
@@ -101,13 +103,13 @@ extension CacheMachine {
             case .keys, .scan, .hgetall, .hvals, .hkeys, .smembers, .sunion, .sinter, .sdiff, .lrange, .zrange, .xrange,
                 .xrevrange,
                 .xread:
-                bytes = Self.maxTransactionReplyBytes
+                bytes = Self.largeReplyBytes
             case let id? where CommandTable.repliesWithValues(inner) && id != .exec:
                 bytes += self.expectedBytes(&words)
                 looked += 1
             default: looked += 1
             }
-            guard looked < 256, bytes < Self.maxTransactionReplyBytes else { return Self.maxTransactionReplyBytes }
+            guard looked < 256, bytes < Self.largeReplyBytes else { return Self.largeReplyBytes }
         }
         return bytes
     }

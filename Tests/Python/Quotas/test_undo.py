@@ -3,7 +3,7 @@
 import pytest
 import redis
 
-from harness.nodes import HOST, NODES, TIMEOUT, Cluster
+from harness.nodes import HOST, NODES, TIMEOUT, Cluster, eventually
 from harness.testing import BINARY, PORT, space
 
 EVENT = b"x" * 1_000_000
@@ -38,7 +38,42 @@ def test_a_long_backlog_stays_and_can_be_read_with_or_without_a_replica(cluster)
     caches = clients(cluster, "events --copies 1")
     caches[0].eval("for i = 1, 17 do redis.call('rpush', 'events', ARGV[1]) end", 0, EVENT)
     for cache in caches:
-        with pytest.raises(redis.ResponseError, match="more than 16 MiB"):
-            cache.pipeline().lrange("events", 0, -1).delete("events").execute()
+        fourfold = cache.pipeline()
+        for _ in range(4):
+            fourfold.lrange("events", 0, -1)
+        with pytest.raises(redis.ResponseError, match="more than 64 MiB"):
+            fourfold.delete("events").execute()
         assert cache.pipeline().lrange("events", 0, -1).execute() == [[EVENT] * 17]
         assert cache.eval("return redis.call('lrange', 'events', 0, -1)", 0) == [EVENT] * 17
+
+
+def test_a_worker_takes_a_long_backlog_with_or_without_a_replica(cluster):
+    for cache in clients(cluster, "delayed --copies 1"):
+        cache.eval("for i = 1, 34 do redis.call('rpush', 'due', ARGV[1]) end", 0, EVENT)
+        jobs = cache.eval("local all = redis.call('lrange', 'due', 0, -1) redis.call('del', 'due') return all", 0)
+        assert jobs == [EVENT] * 34
+        assert cache.lpop("due") is None
+
+
+def test_the_verdict_names_a_cache_whose_scripts_keep_being_undone(cluster):
+    cache = clients(cluster, "stuck")[0]
+
+    def is_reported():
+        with pytest.raises(redis.ResponseError, match="wrote nothing"):
+            cache.eval("redis.call('setrange', 'long', 4e7, 'x')", 0)
+        return "node 1 keeps refusing writes to stuck" in cluster.say("status").lower()
+
+    eventually("the finding", is_reported)
+
+
+def test_workers_drain_a_queue_that_has_filled_its_cache(cluster):
+    cache = clients(cluster, "full --maxmemory 2mb")[0]
+    produce = "redis.call('zadd', 'beats', 1, 'producer') return redis.call('rpush', 'waiting', ARGV[1])"
+    take = "local job = redis.call('rpoplpush', 'waiting', 'active') redis.call('set', 'lock', 1) return job"
+    finish = "redis.call('zadd', 'beats', 1, 'worker') return redis.call('lrem', 'active', 1, ARGV[1])"
+    with pytest.raises(redis.OutOfMemoryError):  # noqa: PT012 - Any of them may be the one that does not fit.
+        for _ in range(100):
+            cache.eval(produce, 0, bytes(50_000))
+    for _ in range(cache.llen("waiting")):
+        assert cache.eval(finish, 0, cache.eval(take, 0)) == 1
+    assert cache.eval(produce, 0, "next") == 1

@@ -16,6 +16,7 @@ extension Call {
         // The random number depends only on the log, so every replica gives the command the same one.
         self.random = (self.index &* 0x9e37_79b9_7f4a_7c15) ^ ((sequence &+ run) &* 0xbf58_476d_1ce4_e5b9)
         self.replyLimit = replyLimit
+        self.hasMetLimit = false
     }
 }
 

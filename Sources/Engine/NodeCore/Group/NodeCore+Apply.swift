@@ -216,6 +216,7 @@ extension NodeCore {
         let client =
             isOwn && sequence >= group.origin.firstUnapplied ? group.origin.applied(sequence, now: self.now) : nil
         self.takeNotices(of: group, for: client ?? 0, from: block.origin)
+        if self.call.hasMetLimit, let client { self.desk.service.limited(client, in: group.id) }
         self.call.budget -= self.call.reply.count
         self.call.reply.withUnsafeBytes { reply in
             group.sessions[at].remember(reply)

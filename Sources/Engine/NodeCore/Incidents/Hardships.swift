@@ -4,7 +4,7 @@ package import Replication
 package enum Hardship: Hashable, Comparable, Sendable {
     /// Requests for the space fail for lack of service, or wait for a second or more.
     case noService(GroupID)
-    /// Writes to the space exceed a quota, or its share of memory.
+    /// Writes to the space exceed a quota or its share of memory, or are undone at a limit.
     case limit(GroupID)
     /// The port of this protocol has too many connections.
     case connections(String)

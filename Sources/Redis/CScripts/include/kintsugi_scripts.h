@@ -80,5 +80,7 @@ void kintsugi_script_did_work(kintsugi_script *script, int64_t work);
 
 const uint8_t *kintsugi_script_output(const kintsugi_script *script, size_t *size);
 uint32_t kintsugi_script_output_count(const kintsugi_script *script);
+/// Whether the command in `output` was called with `redis.pcall`.
+int kintsugi_script_catches_errors(const kintsugi_script *script);
 /// A command's reply in RESP3, or a digest. Copied.
 void kintsugi_script_answer(kintsugi_script *script, const void *bytes, size_t size);

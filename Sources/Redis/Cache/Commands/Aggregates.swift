@@ -205,10 +205,10 @@ extension CacheMachine {
     }
 
     func mustKeep(bytes: Int, count: Int) throws(CommandError) {
-        guard count > 1 || self.long.transaction != nil, bytes > Self.maxTransactionReplyBytes else {
+        guard count > 1 || self.long.transaction != nil, bytes > self.maxWriteReplyBytes else {
             return
         }
-        throw self.exceed(.longWriteReply)
+        throw self.exceed(self.isBeforeVersion10 ? .earlierLongWriteReply : .longWriteReply)
     }
 
     /// Answers with elements by chance: `count` different ones, or as many as there are; where it is negative, as often as

@@ -229,7 +229,7 @@ extension CacheMachine {
             stream.first.walk(position..<position + min(limit, stream.count - position)) { entry, _ in
                 ids.append(Aggregate.id(of: entry))
                 self.write(entry, to: &entries)
-                return entries.bytes.count <= Self.maxTransactionReplyBytes
+                return entries.bytes.count <= self.maxWriteReplyBytes
             }
             if ids.isEmpty { return [] }
         } else if let first, let consumer = stream.consumer(consumer, of: group) {
@@ -247,7 +247,7 @@ extension CacheMachine {
                     entries.bulk(id.text)
                     entries.nullArray()
                 }
-                return entries.bytes.count <= Self.maxTransactionReplyBytes
+                return entries.bytes.count <= self.maxWriteReplyBytes
             }
         }
         reply.entry()

@@ -65,7 +65,7 @@ extension CacheMachine {
         reply.array(number)
         let write = { (element: TreeElement, _: Int) -> Bool in
             reply.bulk(element.value)
-            return reply.bytes.count - self.long.start <= Self.maxTransactionReplyBytes
+            return reply.bytes.count - self.long.start <= self.maxWriteReplyBytes
         }
         if end == .left { list.first.walk(range, write) } else { list.first.walkBackwards(range, write) }
         try self.mustKeep(reply, count: number)

@@ -207,7 +207,7 @@ extension CacheMachine {
         if number == set.count {
             set.first.walk(0..<number) { element, _ in
                 self.withMember(of: element, in: set.form) { reply.bulk($0) }
-                return reply.bytes.count - self.long.start <= Self.maxTransactionReplyBytes
+                return reply.bytes.count - self.long.start <= self.maxWriteReplyBytes
             }
             try self.mustKeep(reply, count: number)
             set.first.drop(self.nodes)

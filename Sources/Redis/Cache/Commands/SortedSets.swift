@@ -272,7 +272,7 @@ extension CacheMachine {
             pair(&reply)
             reply.bulk(self.member(of: element))
             reply.double(Score.read(element.key))
-            return reply.bytes.count - self.long.start <= Self.maxTransactionReplyBytes
+            return reply.bytes.count - self.long.start <= self.maxWriteReplyBytes
         }
         if isLargest { set.first.walkBackwards(range, write) } else { set.first.walk(range, write) }
         try self.mustKeep(reply, count: number)

@@ -119,7 +119,7 @@ extension CacheMachine {
             if self.attempt.isUnderWay {
                 self.checkReply(bytes: reply.bytes.count - self.attempt.replyStart)
                 if self.attempt.refusal != nil { return true }
-            } else if reply.bytes.count > Self.maxTransactionReplyBytes {
+            } else if reply.bytes.count > Self.earlierWriteReplyBytes {
                 reply.bytes.removeSubrange(self.long.start...)
                 reply.error("ERR done; its reply is left out")
             }

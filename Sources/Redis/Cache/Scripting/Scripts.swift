@@ -32,6 +32,8 @@ final class ScriptRun {
     fileprivate var hasAdded = false
     /// One of its calls has taken, moved or claimed an element, as a worker does with its job.
     fileprivate var hasTaken = false
+    /// Its first write did not fit, and was run all the same.
+    fileprivate var beganWithoutRoom = false
     /// The cache's `countedBytes` when it began, with its own text.
     fileprivate let countedBefore: Int
     /// The same after its last write.
@@ -233,6 +235,7 @@ extension CacheMachine {
         let output = run.output
         if self.attempt.isUnderWay {
             self.checkReply(bytes: output.count)
+            if run.beganWithoutRoom, !run.hasTaken, self.countedBytes > run.countedBefore { self.exceed(.outOfMemory) }
             if run.hasAdded { self.checkScriptGrowth(since: run.countedBefore, hasTaken: run.hasTaken) }
             if let refusal = self.attempt.refusal { return self.refuse(refusal, &reply) }
         } else if output.count > KINTSUGI_SCRIPT_MOST_REPLY_BYTES {
@@ -367,9 +370,12 @@ extension CacheMachine {
                 return true
             }
             // Once an attempt has written, its growth is measured after each call instead.
-            guard self.attempt.hasWritten || !self.exceedsLimit(CommandReader(command)!, id, size: command.count) else {
-                run.reply.error(self.refuseFirstWrite().text)
-                return true
+            if !self.attempt.hasWritten, self.exceedsLimit(CommandReader(command)!, id, size: command.count) {
+                guard self.mayJudgeAtEnd(run) else {
+                    run.reply.error(self.refuseFirstWrite().text)
+                    return true
+                }
+                run.beganWithoutRoom = true
             }
             guard self.dispatch(id, reply: &run.reply) else {
                 self.long.isBegun = true
@@ -383,6 +389,13 @@ extension CacheMachine {
         // Now, not when the next one begins: the script may pause in between, and all that has paused counts as begun.
         self.long.beginNext()
         return true
+    }
+
+    /// A worker's script may begin by moving its job, or by noting a heartbeat. If a full cache refused that, its queue
+    /// would never shrink. So the script runs, and is undone if it has added something without taking a job. A script
+    /// that asks for its errors gets Redis's `OOM` at once.
+    private func mayJudgeAtEnd(_ run: ScriptRun) -> Bool {
+        self.attempt.kind == .script && kintsugi_script_catches_errors(run.pointer) == 0
     }
 
     // MARK: SCRIPT

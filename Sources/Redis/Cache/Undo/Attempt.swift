@@ -113,6 +113,7 @@ extension CacheMachine {
         if self.undo.isOpen {
             guard self.attempt.refusal == nil ? self.commit() : self.rollBack() else { return false }
         }
+        if self.attempt.refusal != nil, !self.isReading { self.hasUndoneAttempt = true }
         self.attempt = Attempt()
         return true
     }

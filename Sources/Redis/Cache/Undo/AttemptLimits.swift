@@ -1,8 +1,8 @@
 /// The limits that are checked between the commands of an `Attempt`. They are part of the effect of an entry, so a change needs a
 /// new `Feature`.
 package struct AttemptLimits {
-    /// Of an attempt that writes. One that only reads may give `CacheMachine.maxReplyBytes`.
-    package var writeReplyBytes = CacheMachine.maxTransactionReplyBytes
+    /// Of an attempt that writes. The reply is in the state of every replica until its client has had it.
+    package var writeReplyBytes = CacheMachine.maxReplyBytes
     /// So much may be added beyond the entry's limit, because a script that has taken a job must be able to store it elsewhere.
     package var toleratedBytes = 1 << 20
     /// Old values stay in memory until the attempt ends, and could amount to a second copy of the state (decision
@@ -16,6 +16,8 @@ package struct AttemptLimits {
 extension CommandError {
     static let longReply = CommandError("ERR the reply would have more than 64 MiB: ask for less at once")
     static let longWriteReply = CommandError(
+        "ERR nothing was done: the reply would have more than 64 MiB; ask for less at once")
+    static let earlierLongWriteReply = CommandError(
         "ERR nothing was done: the reply would have more than 16 MiB; ask for less at once")
     static let longString = CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)")
     static let scriptWork = CommandError("ERR the script was ended: it did more than one may")
@@ -30,6 +32,9 @@ extension CacheMachine {
     func exceed(_ limit: CommandError, withStringOf bytes: Int) -> CommandError {
         bytes <= Self.redisMaxStringBytes ? self.exceed(limit) : limit
     }
+
+    /// Of a write that answers with what it takes, such as a pop.
+    var maxWriteReplyBytes: Int { self.isBeforeVersion10 ? Self.earlierWriteReplyBytes : Self.maxReplyBytes }
 
     @inline(__always)
     func checkReply(bytes: Int) {
