@@ -75,6 +75,21 @@ struct LockTests {
         #expect(try self.b.kernel.contents("data") == [3])
     }
 
+    @Test func aLogGoesOnAfterAnotherProgramHasLostItsLock() throws {
+        let log = try OpenFile("data", in: self.a.kernel, flags: O_WRONLY | O_APPEND)
+        try self.a.lock(F_WRLCK)
+        try log.append([1])
+        self.store.pass(seconds: 25)
+        #expect(throws: PosixError(EAGAIN)) { try self.b.lock(F_WRLCK) }
+        self.store.pass(seconds: 10)
+        try self.b.lock(F_WRLCK)
+        #expect(throws: PosixError(EIO)) { try log.sync() }
+        try? self.a.lock(F_UNLCK)
+        try log.append([2])
+        #expect(throws: PosixError(EIO)) { try log.sync() }
+        #expect(try self.b.kernel.contents("data") == [0, 2])
+    }
+
     @Test func aRenewedLeaseKeepsItsLocks() throws {
         try self.a.lock(F_WRLCK)
         for _ in 0..<100 {

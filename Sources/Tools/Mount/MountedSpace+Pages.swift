@@ -35,11 +35,14 @@ extension MountedSpace {
         }
     }
 
-    func answerWrite(of count: Int, to node: Node, by handle: UInt64, _ write: () throws(PosixError) -> Void)
+    /// An append builds on nothing, so a log goes on after a loss. Its descriptor's syncs and its close still fail.
+    func answerWrite(
+        of count: Int, to node: Node, by handle: UInt64, appends: Bool = false, _ write: () throws(PosixError) -> Void
+    )
         throws(PosixError) -> FuseReply
     {
         do throws(PosixError) {
-            try self.checkNothingLost(of: node, since: handle)
+            if !appends { try self.checkNothingLost(of: node, since: handle) }
             try write()
             return .value(fuse_write_out(size: UInt32(count), padding: 0))
         } catch {

@@ -66,7 +66,8 @@ package enum FuseNotice: Hashable, Sendable {
 /// - A refused write leaves nothing in the image, because `prepare` first does all that can fail.
 /// - Data that was written under an exclusive lock is committed before the lock is given up, and only under that lock's
 ///   lease (`Node.fence`). Otherwise it is discarded.
-/// - Data is not discarded silently. The descriptors that were open then fail every later write and sync (`Node.losses`).
+/// - Data is not discarded silently. The descriptors that were open then fail every later sync, and every write
+///   but a plain append (`Node.losses`).
 /// - The image changes only under the node's lock, which is held throughout a commit.
 package final class MountedSpace: Sendable {
     let space: Space
@@ -299,7 +300,10 @@ package final class MountedSpace: Sendable {
             let isDirect = try self.handles.file(handle).isDirect
             // The kernel adds an `fsync` only to writes that pass through its cache.
             let syncs = isDirect && flags & O_DSYNC != 0
-            let reply = try self.answerWrite(of: bytes.count, to: node, by: handle) { () throws(PosixError) in
+            // A write that syncs has to report the loss, as `fsync` does.
+            let appends = flags & O_APPEND != 0 && flags & O_DSYNC == 0
+            let reply = try self.answerWrite(of: bytes.count, to: node, by: handle, appends: appends) {
+                () throws(PosixError) in
                 if dropsPrivileges { try self.dropSetIDBits(of: node, id) }
                 try self.write(node, id, flags & O_APPEND != 0 ? nil : offset, expected: offset, syncs: syncs, bytes)
             }
