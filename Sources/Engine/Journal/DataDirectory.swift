@@ -207,10 +207,13 @@ package final class DataDirectory: Sendable {
 
     static let seeds = [NodeFile.seedA.rawValue, NodeFile.seedB.rawValue]
 
+    /// The host's clients at the floating address (decision 0085).
+    package static let clientsFile = "address.clients"
+
     /// Of the machine, not of the disk's content: a new file system has `lost+found`, and the node's settings stay.
     static func isBystander(_ name: String) -> Bool {
         ["lost+found", "LOCK", "chunks.list", SpareRoom.name, CrashNotes.folder].contains(name)
-            || name.hasPrefix("serve.settings")
+            || name.hasPrefix("serve.settings") || name.hasPrefix(Self.clientsFile)
             || (Self.nodeFiles + [ClusterSeed.Authority.certificateFile]).contains { name.hasPrefix($0) }
     }
 

@@ -25,15 +25,19 @@ package struct ClientWatch: Sendable {
         self.pipe = pipe
     }
 
-    package func start(logger: Logger) {
+    /// - Parameter name: of the file in the node's `directory` that keeps this host's clients.
+    package func start(keepingFile name: String, in directory: String, logger: Logger) {
         startThread(stackBytes: 1 << 20) {
             if ConnectionTable.connections(to: self.address.bytes) == nil {
                 logger.warning(
                     "cannot list TCP connections, so clients that only wait will not notice if this host dies: load the kernel's module tcp_diag"
                 )
             }
+            var file = ClientFile(name, in: directory, of: self.address)
+            self.register.withLock { $0.remember(file.clients) }
             while true {
                 let count = self.observe()
+                file.save(self.register.withLock { $0.ownClients }, now: Instant(nanoseconds: monotonicNow()))
                 self.tickleIfDue()
                 usleep(UInt32(Self.pauseMicroseconds + count * Self.microsecondsPerConnection))
             }

@@ -21,6 +21,10 @@ struct Tickle: Equatable {
         self.clientPort = connection.port
     }
 
+    var connection: ClientConnection {
+        ClientConnection(host: self.client.bytes, port: self.clientPort, serverPort: self.serverPort)
+    }
+
     // MARK: As a line in the pipe
 
     /// With its line break. An address has at most 45 characters, and a port 5.

@@ -250,6 +250,26 @@ def test_a_waiting_client_in_a_container_is_reset(ssh):
     site.suffer_with_waiting("without power", clients)
 
 
+@pytest.mark.long
+def test_a_waiting_client_is_reset_after_all_hosts_have_lost_power(ssh):
+    site = Site(ssh, "10.0.0.100", FOUNDERS)
+    holder = site.settle()
+    with site.connect(TIMEOUT) as client:
+        client.sendall(f"AUTH {succeed(ssh, holder, 'cat /etc/kintsugi/password').strip()}\r\n".encode())
+        assert client.recv(5) == b"+OK\r\n"
+        # Longer than the holder waits between two writings of its clients.
+        time.sleep(7)
+        for host in FOUNDERS:
+            succeed(ssh, host, f"{PORT} down")
+        for host in FOUNDERS:
+            succeed(ssh, host, f"kill -KILL {NODE}; systemctl stop kintsugi-address; {NO_SOCKETS}")
+        for host in FOUNDERS:
+            succeed(ssh, host, f"{PORT} up; systemctl restart kintsugi; systemctl start kintsugi-address")
+        waiting = select.poll()
+        waiting.register(client, select.POLLRDHUP)
+        assert waiting.poll(TIMEOUT * 1000 // 2)
+
+
 def test_tickles_are_sent_only_by_the_holder_and_not_as_root():
     command = [BINARY, "tickle", "10.0.0.100"]
     refused = subprocess.run(command, input="", capture_output=True, text=True, check=False)

@@ -37,6 +37,19 @@ package struct ClientRegister: Sendable {
 
     // MARK: This host
 
+    /// Those that this host has now, or has had and nobody has finished tickling.
+    package var ownClients: ClientList {
+        let present = self.report(of: self.node)?.clients ?? ClientList(address: self.address)
+        guard let former = self.tenure?.formerClients else { return present }
+        return ClientList(address: self.address, connections: present.connections + former.connections)
+    }
+
+    /// Takes the `ownClients` of the node's last run.
+    package mutating func remember(_ clients: ClientList) {
+        guard clients.count > 0, self.report(of: self.node) == nil else { return }
+        self.publish(ClientReport(holder: self.node, replacesOthers: false, clients: clients))
+    }
+
     /// This host holds the address, and has these connections to it.
     package mutating func hold(with clients: ClientList) {
         let known = self.report(of: self.node)

@@ -1,3 +1,4 @@
+import Journal
 import Node
 import NodeCore
 import Replication
@@ -10,9 +11,9 @@ extension ServerConfiguration {
         let register = SharedClientRegister(ClientRegister(node: NodeID(self.node), address: address.bytes))
         let watch = ClientWatch(of: address, register: register, pipe: ServingPulse.folder + "/clients")
         self.addressClients = register
-        self.onOpen = { [before = self.onOpen] logger in
+        self.onOpen = { [before = self.onOpen, directory = self.directory] logger in
             try await before?(logger)
-            watch.start(logger: logger)
+            watch.start(keepingFile: DataDirectory.clientsFile, in: directory, logger: logger)
         }
     }
 }
