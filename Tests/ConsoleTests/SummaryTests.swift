@@ -63,6 +63,16 @@ func failover(writesLost: String) -> [LedgerEntry] {
         #expect(summary.lost.title == "Unknown" && summary.repair.title == "Not automatic")
     }
 
+    @Test func aSpaceThatWasOnADiskOfAnotherHistoryIsLookedForThere() {
+        var own = report()
+        own.status.unserved = ["default"]
+        var incidents = failover(writesLost: "0")
+        incidents[0].cause = "rolled back"
+        incidents[0].state = "open"
+        let steps = self.summary(own, incidents).steps
+        #expect(steps.map(\.title) == ["Look for the data of default on node 2"])
+    }
+
     @Test func aZoneThatASpaceDependsOnIsNamed() {
         var own = report()
         #expect(!self.summary(own).action.detail.contains("zone"))

@@ -27,7 +27,8 @@ private final class Recorder: PeerTransportDelegate {
     }
     func receivedBatchEnd() {}
     var fences: [Incarnation] = []
-    func wasFenced(by recovery: Incarnation, saidBy node: NodeID) { self.fences.append(recovery) }
+    func wasFenced(by recovery: Incarnation, at host: NodeID) { self.fences.append(recovery) }
+    func hasFenced(_ node: NodeID) {}
     func isBusy(_ node: NodeID, for time: Nanoseconds) {}
     func isRetired(_ member: MemberID) -> Bool { self.retired.contains(member) }
     /// By node, the run of the process that has its number.

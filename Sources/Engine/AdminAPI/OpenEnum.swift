@@ -33,6 +33,7 @@ package struct NodeState: OpenEnum {
 /// The other reasons are only shown.
 package struct PeerRefusal: OpenEnum {
     package static let otherCluster = Self("it belongs to another cluster")
+    package static let recovered = Self("`kintsugi recover` has made it another cluster")
 
     package let text: String
     package init(_ text: String) { self.text = text }

@@ -5,14 +5,17 @@ package import Replication
 
 /// The files of a fence (docs/decisions/0086-recover-fences.md). A recovered node has the `FenceOrder`. A node of the old
 /// cluster that has heard of it has `fenced-by-RECOVERY`, which an operator can turn into `unfenced-from-RECOVERY`.
+/// Its `recovered-host-NODE` says which of its peers has become the other cluster.
 ///
-/// Those two count by their names alone, so no corruption changes their meaning.
+/// Those three count by their names alone, so no corruption changes their meaning.
 extension DataDirectory {
     private static let fencedPrefix = "fenced-by-"
     private static let unfencedPrefix = "unfenced-from-"
+    private static let hostPrefix = "recovered-host-"
 
     static func isOfFence(_ name: String) -> Bool {
-        name == FenceOrder.fileName || name.hasPrefix(Self.fencedPrefix) || name.hasPrefix(Self.unfencedPrefix)
+        name == FenceOrder.fileName
+            || [Self.fencedPrefix, Self.unfencedPrefix, Self.hostPrefix].contains(where: name.hasPrefix)
     }
 
     /// Nil unless a confirmed recovery has made this directory.
@@ -21,18 +24,31 @@ extension DataDirectory {
     }
 
     /// The recoveries whose notices this node ignores.
-    package var liftedFences: [String] { Self.recoveries(Self.unfencedPrefix, in: self.path) }
+    package var liftedFences: [String] { Self.names(after: Self.unfencedPrefix, in: self.path) }
+
+    /// The peers that would serve as another cluster if they were started.
+    package var recoveredHosts: Set<NodeID> {
+        let numbers = Self.names(after: Self.hostPrefix, in: self.path).compactMap { UInt32($0) }
+        return Set(numbers.map { NodeID($0) })
+    }
+
+    /// If this fails, the node forgets the host when it next links to it.
+    package static func forgetRecoveredHost(_ node: NodeID, at path: String) {
+        unlink("\(path)/\(Self.hostPrefix)\(node.rawValue)")
+    }
 
     /// The recovery that has fenced the directory; nil if none has.
-    package static func fence(at path: String) -> String? { Self.recoveries(Self.fencedPrefix, in: path).first }
+    package static func fence(at path: String) -> String? { Self.names(after: Self.fencedPrefix, in: path).first }
 
-    private static func recoveries(_ prefix: String, in path: String) -> [String] {
+    private static func names(after prefix: String, in path: String) -> [String] {
         Files.list(path, prefix: prefix).map { String($0.dropFirst(prefix.count)) }.sorted()
     }
 
-    /// The file is empty, so that a full disk takes it too.
-    package func fence(by recovery: Incarnation) throws {
-        close(try Files.open("\(self.path)/\(Self.fencedPrefix)\(recovery)", O_WRONLY | O_CREAT))
+    /// The files are empty, so that a full disk takes them too.
+    package func fence(by recovery: Incarnation, at host: NodeID) throws {
+        for name in ["\(Self.fencedPrefix)\(recovery)", "\(Self.hostPrefix)\(host.rawValue)"] {
+            close(try Files.open("\(self.path)/\(name)", O_WRONLY | O_CREAT))
+        }
         try Files.syncDirectory(self.path)
     }
 

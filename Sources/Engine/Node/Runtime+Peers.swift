@@ -16,6 +16,7 @@ extension Runtime: PeerTransportDelegate {
         self.releases[hello.member.node] = hello.releaseName
         self.core.peerConnected(hello.member, history: hello.history, version: hello.highestVersion)
         self.beginClientReports(to: hello)
+        self.noteRejoined(hello.member.node)
         self.scheduleTurn()
     }
 
@@ -39,8 +40,10 @@ extension Runtime: PeerTransportDelegate {
         case .report(let ticket, let json): self.reportRelay.receive(json, for: ticket, from: member.node)
         case .clients(let report): self.receive(report, from: member.node)
         case .history(let history):
-            guard case .fenced(let recovery) = history.body else { return self.core.receive(message, from: member) }
-            self.wasFenced(by: recovery, saidBy: member.node)
+            guard case .fenced(let recovery, let host) = history.body else {
+                return self.core.receive(message, from: member)
+            }
+            self.wasFenced(by: recovery, at: host)
         default: self.core.receive(message, from: member)
         }
     }

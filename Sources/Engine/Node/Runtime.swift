@@ -38,6 +38,8 @@ final class Runtime {
     let runs: LatestWriter
     let landmarks: LatestWriter
     let liftedFences: [String]
+    /// The peers whose hosts those recoveries have made other clusters, and which have not rejoined.
+    var recoveredHosts: Set<NodeID>
     let scrubber: Scrubber
     let directory: DataDirectory
     let gauge: DiskGauge
@@ -123,6 +125,7 @@ final class Runtime {
         self.runs = parts.runs
         self.landmarks = parts.landmarks
         self.liftedFences = parts.liftedFences
+        self.recoveredHosts = parts.recoveredHosts
         self.scrubber = parts.scrubber
         self.directory = parts.directory
         self.gauge = parts.gauge

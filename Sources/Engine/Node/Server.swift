@@ -136,9 +136,9 @@ package final class Server: Sendable {
             {
             case .stopped: return withExtendedLifetime(directory) {}
             case .failed(let error): throw error
-            case .fenced(let recovery):
+            case .fenced(let recovery, let host):
                 // Without the file, the next start is told again.
-                do { try directory.fence(by: recovery) } catch {
+                do { try directory.fence(by: recovery, at: host) } catch {
                     logger.error("cannot record the fence", metadata: ["reason": "\(error)"])
                 }
                 throw ServerError.fenced(directory.path)
@@ -273,6 +273,7 @@ package final class Server: Sendable {
             serverLoop: servers, landmarks: landmarks)
         start.savedLandmarks = LandmarksFile.read(directory: directory.path)
         start.liftedFences = directory.liftedFences
+        start.recoveredHosts = directory.recoveredHosts
         start.damageAtStart = damage
         start.crashNotes = crashes?.read()
         start.replay = replay
@@ -394,7 +395,7 @@ enum ServerEnd: Sendable {
     case stopped
     case failed(ServerError)
     /// A recovery has replaced the cluster. The node records that, and never starts again.
-    case fenced(by: Incarnation)
+    case fenced(by: Incarnation, at: NodeID)
     /// The disk counts as lost, whoever found out: the directory begins anew, and the node serves again as another
     /// incarnation, its runs numbered on from the latest that is known of it.
     case anew(after: Run)
@@ -434,6 +435,7 @@ struct StartParts: Sendable {
     var landmarks: LatestWriter
     var savedLandmarks = LandmarkTable()
     var liftedFences: [String] = []
+    var recoveredHosts: Set<NodeID> = []
     var keptTails: [KeptTail] = []
     var damageAtStart: [Rot] = []
     /// Nil if this process leaves none.

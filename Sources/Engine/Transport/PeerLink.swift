@@ -252,7 +252,7 @@ final class PeerLink: ChannelInboundHandler {
         guard let recovery = FenceNotice.recovery(in: bytes, answering: self.ownHello, keys: keys) else { return false }
         self.outcome = .declined
         context.close(promise: nil)
-        if !self.transport.isStopped { self.transport.delegate?.wasFenced(by: recovery, saidBy: node) }
+        if !self.transport.isStopped { self.transport.delegate?.wasFenced(by: recovery, at: node) }
         return true
     }
 

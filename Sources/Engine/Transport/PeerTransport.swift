@@ -61,7 +61,9 @@ package protocol PeerTransportDelegate: AnyObject {
     /// This node was removed from the cluster, as a peer says that has the key.
     func wasRemoved(saidBy node: NodeID)
     /// A recovery has replaced this cluster, as a holder of its key says at that node's address.
-    func wasFenced(by recovery: Incarnation, saidBy node: NodeID)
+    func wasFenced(by recovery: Incarnation, at host: NodeID)
+    /// A node of the cluster that this node's recovery has replaced has called, and is told to stop.
+    func hasFenced(_ node: NodeID)
     /// Much has gone over the connection for so long: what waits for an answer may be behind it.
     func isBusy(_ node: NodeID, for time: Nanoseconds)
     /// Where a node is reached is known, or has changed.
@@ -441,6 +443,7 @@ package final class PeerTransport {
             self.logger.warning(
                 "a node of the cluster from before the recovery has called, and is told to stop",
                 metadata: ["peer": "\(hello.member.node)"])
+            self.delegate?.hasFenced(hello.member.node)
         }
         return notice
     }

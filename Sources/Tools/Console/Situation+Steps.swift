@@ -8,6 +8,13 @@ extension Situation {
         if steps.isEmpty, let incident = self.open.last(where: { $0.isOf(.network) }) {
             steps.append(Self.checkNetwork(of: incident.blamed))
         }
+        if !self.unserved.isEmpty, let incident = self.open.last(where: { $0.isCaused(by: .rolledBack) }) {
+            steps.append(
+                Answer(
+                    title: "Look for the data of \(listed(self.unserved)) on \(named(incident.blamed))",
+                    detail: "Its disk has another history. Incident \(incident.id) says where its files are.",
+                    command: "kintsugi incidents", runbook: .diskSnapshots))
+        }
         if steps.isEmpty, self.own.not_ready == nil, !self.unserved.isEmpty {
             steps.append(
                 Answer(

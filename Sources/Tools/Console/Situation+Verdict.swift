@@ -32,6 +32,8 @@ extension Situation {
         for report in self.witnesses where report.has_majority {
             for peer in report.status.peers ?? [] { reasons[peer.id] = reasons[peer.id] ?? peer.refusal }
         }
+        // That host is the other cluster, whether or not this one has a majority yet.
+        for peer in self.own.status.peers ?? [] where peer.refusal == .recovered { reasons[peer.id] = .recovered }
         if reasons.isEmpty, let reason = self.own.status.peers?.lazy.compactMap(\.refusal).first {
             reasons[self.own.status.id] = reason
         }
@@ -39,6 +41,15 @@ extension Situation {
     }
 
     private static func finding(_ lockout: Lockout) -> Finding {
+        guard lockout.reason != .recovered else {
+            return Finding(
+                "node \(lockout.node) cannot join: \(lockout.reason)",
+                remedy: Answer(
+                    title: "Keep node \(lockout.node) stopped, and set it up anew",
+                    detail:
+                        "As it is, it would serve other data. On its host, move /etc/kintsugi and the contents of its data directory away first.",
+                    command: "kintsugi setup --seed cluster.seed", runbook: .lostMajority))
+        }
         guard lockout.reason != .otherCluster else {
             return Finding(
                 "node \(lockout.node) cannot join: \(lockout.reason), as its seed is from another `kintsugi init`",

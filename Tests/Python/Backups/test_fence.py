@@ -90,11 +90,30 @@ def test_old_hosts_that_came_first_stop_until_the_fence_is_lifted(cluster):
     # Node 3 is the one that dials the others, so they have to keep calling by themselves.
     with old_node(cluster, 1) as first, old_node(cluster, 2) as second:
         eventually("the old cluster", lambda: ask(1, "SET", "meanwhile", 1))
-        with recovered(cluster, 3, *CONFIRMED):
+        with recovered(cluster, 3, *CONFIRMED) as command:
             assert [first.wait(TIMEOUT), second.wait(TIMEOUT)] == [73, 73]
+            eventually("the incident", lambda: "was fenced" in str(command("incidents")["incidents"]))
             assert [kintsugi("unfence", "--dir", cluster.data(node)).returncode for node in (1, 2, 3)] == [0, 0, 1]
             with old_node(cluster, 1), old_node(cluster, 2):
                 eventually("the old cluster", lambda: ask(2, "GET", "meanwhile"))
+
+
+def test_status_does_not_advise_starting_a_mistakenly_recovered_host(cluster):
+    def status():
+        return kintsugi("status", "--connect", cluster.address(1, "redis")).stdout
+
+    with recovered(cluster, 3, *CONFIRMED), old_node(cluster, 1) as first, old_node(cluster, 2) as second:
+        assert [first.wait(TIMEOUT), second.wait(TIMEOUT)] == [73, 73]
+    for node in (1, 2):
+        kintsugi("unfence", "--dir", cluster.data(node))
+    with old_node(cluster, 1), old_node(cluster, 2):
+        eventually("the old cluster", lambda: ask(1, "GET", "before"))
+        eventually("the warning", lambda: "Keep node 3 stopped" in status())
+        assert "Start node 3" not in status()
+        with old_node(cluster, 3):
+            eventually("the host to rejoin", lambda: status().startswith("Healthy"))
+    with old_node(cluster, 1), old_node(cluster, 2):
+        eventually("the usual advice", lambda: "Start node 3" in status())
 
 
 def test_a_fenced_node_tells_its_peers(cluster):

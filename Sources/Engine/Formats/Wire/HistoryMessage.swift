@@ -11,8 +11,8 @@ public struct HistoryMessage: Sendable, Equatable {
         case split(GroupID)
         /// The sender serves that group without the receiver, and the ledger has the incident.
         case setAside(GroupID)
-        /// A recovery has replaced this cluster, and the sender stops. The core has no part in it.
-        case fenced(by: Incarnation)
+        /// A recovery on that node's host has replaced this cluster, and the sender stops. The core has no part in it.
+        case fenced(by: Incarnation, at: NodeID)
     }
 
     package var body: Body
@@ -32,9 +32,10 @@ public struct HistoryMessage: Sendable, Equatable {
         case .setAside(let group):
             out.append(4)
             out.append(littleEndian: group.rawValue)
-        case .fenced(let recovery):
+        case .fenced(let recovery, let host):
             out.append(5)
             out.append(recovery)
+            out.append(littleEndian: host.rawValue)
         }
     }
 
@@ -46,7 +47,7 @@ public struct HistoryMessage: Sendable, Equatable {
         case 2: self.body = .landmarks(try LandmarkTable(&reader))
         case 3: self.body = .split(GroupID(rawValue: try reader.read(UInt64.self)))
         case 4: self.body = .setAside(GroupID(rawValue: try reader.read(UInt64.self)))
-        case 5: self.body = .fenced(by: try reader.incarnation())
+        case 5: self.body = .fenced(by: try reader.incarnation(), at: NodeID(try reader.read(UInt32.self)))
         default: throw MalformedBytes("an unknown message about histories")
         }
     }

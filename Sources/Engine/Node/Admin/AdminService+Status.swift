@@ -29,6 +29,7 @@ extension AdminService {
             status.refusal = node.transport.lastingRefusal(of: peer.node).map {
                 $0 == .otherCluster ? .otherCluster : PeerRefusal($0.description)
             }
+            if node.recoveredHosts.contains(peer.node) { status.refusal = .recovered }
             status.lacks_udp = peer.isUp ? node.monitoring.lacksDatagrams[peer.node] : nil
             status.catch_up = self.core.bulk.catchUp(of: peer.node).map {
                 NodeStatus.CatchUp(
