@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from harness.disks import EXT4_GOING_FLAGS_NOLOGFLUSH, EXT4_IOC_SHUTDOWN
 from harness.network import network_of
 from harness.nodes import NODES, TIMEOUT, Failure, eventually
 
@@ -29,6 +30,16 @@ KILL_PROCESSES = """
     done
 """
 SWITCH_PORT = "nsenter --target 1 --net ip link set $(hostname)"
+DISK_BYTES = 4 << 30
+# The file system drops what was not synced. It can be mounted anew only after the killed processes have let go of it.
+LOSE_UNSYNCED_WRITES = f"""
+    /usr/bin/python3 -c 'import fcntl, os, struct
+fcntl.ioctl(os.open("{DATA}", os.O_RDONLY), {EXT4_IOC_SHUTDOWN}, struct.pack("I", {EXT4_GOING_FLAGS_NOLOGFLUSH}))'
+    device=$(findmnt --noheadings --output source {DATA})
+    until umount {DATA}; do sleep 0.05; done
+    while [ -e "/proc/fs/ext4/$(basename "$device")" ]; do sleep 0.05; done
+    mount "$device" {DATA}
+"""
 
 
 def address(node: int) -> str:
@@ -101,8 +112,8 @@ class Site:
         return {space["name"]: space["leader"] for space in self.ask("space", "list")["spaces"]}
 
     def power_off(self, node: int) -> None:
-        """The link goes first, so that no client hears of it. Unsynced writes survive, because the kernel does."""
-        self.run(node, f"{SWITCH_PORT} down\n{KILL_PROCESSES}")
+        """The link goes first, so that no client hears of it."""
+        self.run(node, f"{SWITCH_PORT} down\n{KILL_PROCESSES}\n{LOSE_UNSYNCED_WRITES}")
 
     def reconnect(self, node: int) -> None:
         """Gives a host the network that it has after a boot."""
@@ -113,6 +124,19 @@ class Site:
             logs = self.attempt(node, f"tail -n +1 /var/log/kintsugi*.log {DATA}/postgres/*/postgres.log").stdout
             with (self.folder / f"host{node}.log").open("ab") as file:
                 file.write(logs)
+
+
+@contextlib.contextmanager
+def _formatted_device(image: Path) -> Iterator[str]:
+    """The device stays attached for as long as it is open or mounted, so it is freed however the run ends."""
+    with image.open("w") as file:
+        file.truncate(DISK_BYTES)
+    subprocess.run(["mkfs.ext4", "-q", image], check=True)
+    device = subprocess.check_output(["losetup", "--find", "--show", image], text=True).strip()
+    image.unlink()
+    with Path(device).open("rb"):
+        subprocess.run(["losetup", "--detach", device], check=True)
+        yield device
 
 
 @contextlib.contextmanager
@@ -131,5 +155,7 @@ def fresh_site(folder: Path, package: Path, has_floating_address: bool) -> Itera
         stack.callback(site.keep_logs)
         for node in NODES:
             site.run(node, "adduser --quiet --system --group --uid 791 --no-create-home kintsugi")
+            device = stack.enter_context(_formatted_device(folder / f"disk{node}.img"))
+            site.run(node, f"mkdir -p {DATA}; mount {device} {DATA}; chown kintsugi: {DATA}; chmod 700 {DATA}")
             site.run(node, "dpkg --install --no-triggers kintsugi_*.deb")
         yield site

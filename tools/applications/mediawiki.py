@@ -7,7 +7,6 @@ from urllib.parse import parse_qsl, urlsplit
 from applications.application import ADMINISTRATOR, PASSWORD, PORT, Application, Refusal, contents
 
 CODE = Path("/usr/share/mediawiki")
-ACT_AS_ITSELF = "SET ROLE NONE; ALTER ROLE CURRENT_USER SET role = none"
 # These follow what the installer has written.
 SETTINGS = """
 $redis = parse_url(getenv('REDIS_URL'));
@@ -50,10 +49,12 @@ class MediaWiki(Application):
             own[f"PG{option.upper()}"] = options[option]
         return super().environment() | own
 
+    def adapt_to_earlier_release(self) -> None:
+        """Release 0.9.0 refuses the schema that the installer gives to its user, unless that user acts as itself."""
+        statements = "SET ROLE NONE; ALTER ROLE CURRENT_USER SET role = none"
+        self.run("psql", self.variables["DATABASE_URL"], "--command", statements)
+
     def install(self) -> None:
-        # The installer gives its schema and tables to the user's own role, which a writer's usual role
-        # `kintsugi_owner` can neither do nor use. The manual has this step for such programs.
-        self.run("psql", self.variables["DATABASE_URL"], "--command", ACT_AS_ITSELF)
         database = urlsplit(self.variables["DATABASE_URL"])
         options = {
             "dbtype": "postgres",

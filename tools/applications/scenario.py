@@ -4,6 +4,7 @@ import contextlib
 import time
 from collections.abc import Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from applications import routes
@@ -37,7 +38,7 @@ class Scenario:
             for node in NODES:
                 self._site.install_binary(node, earlier_binary)
         self._site.start_cluster()
-        self._install_applications()
+        self._install_applications(is_on_earlier_release="upgrade" in faults and not self._has_proxy)
         if "upgrade" in faults:
             with self._applications_running(), self._watch.load():
                 self._upgrade()
@@ -53,15 +54,17 @@ class Scenario:
             self._lose_site()
             self._restore(backup_began)
 
-    def _install_applications(self) -> None:
+    def _install_applications(self, is_on_earlier_release: bool) -> None:
         say("installing the applications")
         for application in self._applications:
             self._site.add_user(application.name, application.spaces)
         with ThreadPoolExecutor() as pool:
-            list(pool.map(self._install, self._applications))
+            list(pool.map(partial(self._install, is_on_earlier_release=is_on_earlier_release), self._applications))
 
-    def _install(self, application: Application) -> None:
+    def _install(self, application: Application, is_on_earlier_release: bool) -> None:
         with self._connected(application):
+            if is_on_earlier_release:
+                application.adapt_to_earlier_release()
             application.install()
 
     @contextlib.contextmanager
