@@ -60,7 +60,7 @@ class Application(ABC):
         """The name of its space of each kind."""
         return {kind: f"{self.name}-{kind}" for kind in self.kinds}
 
-    def adapt_to_earlier_release(self) -> None:  # noqa: B027 - Most applications need nothing.
+    def adapt_to_earlier_release(self) -> None:
         """Comes before `install`, if the cluster begins on the release from which it is upgraded."""
 
     @abstractmethod

@@ -10,9 +10,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.disks import EXT4_GOING_FLAGS_NOLOGFLUSH, EXT4_IOC_SHUTDOWN
 from harness.network import network_of
 from harness.nodes import NODES, TIMEOUT, Failure, eventually
+from harness.sickness import EXT4_GOING_FLAGS_NOLOGFLUSH, EXT4_IOC_SHUTDOWN
 
 ROOT = Path(__file__).resolve().parents[2]
 FLOATING_ADDRESS = "10.0.0.100"

@@ -71,7 +71,7 @@ def test_workers_drain_a_queue_that_has_filled_its_cache(cluster):
     produce = "redis.call('zadd', 'beats', 1, 'producer') return redis.call('rpush', 'waiting', ARGV[1])"
     take = "local job = redis.call('rpoplpush', 'waiting', 'active') redis.call('set', 'lock', 1) return job"
     finish = "redis.call('zadd', 'beats', 1, 'worker') return redis.call('lrem', 'active', 1, ARGV[1])"
-    with pytest.raises(redis.OutOfMemoryError):  # noqa: PT012 - Any of them may be the one that does not fit.
+    with pytest.raises(redis.OutOfMemoryError):
         for _ in range(100):
             cache.eval(produce, 0, bytes(50_000))
     for _ in range(cache.llen("waiting")):
