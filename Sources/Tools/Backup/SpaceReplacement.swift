@@ -60,6 +60,7 @@ final class SpaceReplacement {
             let room = try self.restorer.room(for: staged) { $0.fitsBeside(need) && $0.hasMemoryBeside(need) }
             guard room.fitsBeside(need) else { throw NoRoom(description: "the nodes are too full") }
             try self.restorer.fill(staged, order, memory: room.quota)
+            try self.restorer.warnOfRevivedRights(in: staged.name, replacing: order.definition.name)
             return staged.name
         }
     }

@@ -70,6 +70,19 @@ def test_readers_do_not_queue_behind_migrations_during_a_backup(kintsugi, tmp_pa
         restored.execute("select one, two from items")
 
 
+def test_a_restore_names_the_grants_that_it_brings_back(kintsugi, tmp_path):
+    with connect(kintsugi, "second") as session:
+        session.execute("""create role hr; create role bob in role hr; create table pay (); create table gone ();
+            grant select, insert on pay, gone to hr; create function raise() returns int return 1""")
+        kintsugi("backup", "create", tmp_path, "--space", "second")
+        session.execute("""revoke hr from bob; revoke select on pay from hr; drop table gone;
+            revoke execute on function raise from public""")
+    restore = ["backup", "restore", tmp_path, "--space", "second", "--replace"]
+    (warning,) = kintsugi(*restore)["warnings"]
+    assert warning.endswith("since: EXECUTE on public.raise() to PUBLIC; SELECT on public.pay to hr; hr to bob")
+    assert not kintsugi(*restore)["warnings"]
+
+
 def test_a_whole_restore_does_not_give_back_the_right_to_create_roles(tmp_path):
     with one_node(tmp_path / "k", PORT + 20) as kintsugi:
         kintsugi("space", "create", "shop", "--kind", "postgres", "--allow-roles")
