@@ -54,6 +54,13 @@ def test_a_dump_of_another_server_can_give_its_objects_to_the_user(wiki, user):
         assert owned_by_user(session) == []
 
 
+def test_a_dump_fills_a_large_object_after_it_has_given_it_to_the_user(wiki, user):
+    with wiki.connect(**user("ada", "write")) as session:
+        for statement in ["select lo_create(9)", "alter large object 9 owner to ada", "select lo_put(9, 0, 'x')"]:
+            session.execute(statement)
+        assert session.execute("select lo_get(9), lo_unlink(9)").fetchone() == (b"x", 1)
+
+
 def test_a_function_can_give_a_schema_to_the_user(wiki, user):
     clone = "do $$ begin execute format('create schema wiki %s %I', 'authorization', session_user); end $$"
     wiki.run(clone, **user("ada", "write"))

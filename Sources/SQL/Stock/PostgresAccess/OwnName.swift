@@ -26,7 +26,7 @@ enum OwnName {
           DECLARE query text := extract(epoch FROM statement_timestamp()); gift text; calls text;
           BEGIN
             IF current_user <> '\#(Role.owner)' OR session_user = current_user THEN RETURN; END IF;
-            IF tg_tag !~ '^(CREATE SCHEMA|ALTER )' OR tg_tag = 'ALTER DEFAULT PRIVILEGES' THEN RETURN; END IF;
+            IF tg_tag <> ALL ('{\#(Self.borrowingCommands.joined(separator: ","))}'::text[]) THEN RETURN; END IF;
             gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
               regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
             GET DIAGNOSTICS calls = PG_CONTEXT;
@@ -47,8 +47,13 @@ enum OwnName {
     private static let kinds = [
         "schema", "table", "foreign table", "view", "materialized view", "sequence", "type", "function", "procedure",
         "aggregate", "operator", "operator class", "operator family", "collation", "conversion", "statistics object",
-        "text search configuration", "text search dictionary", "server", "publication",
+        "text search configuration", "text search dictionary", "server", "publication", "large object",
     ]
+
+    /// Any other object would stay with the writer's role, out of reach of the session that has just given it away.
+    private static let borrowingCommands: [String] =
+        ["CREATE SCHEMA", "ALTER DOMAIN", "ALTER ROUTINE", "ALTER STATISTICS"]
+        + Self.kinds.map { "ALTER " + $0.uppercased() }
 
     /// Temporary objects, and those in a schema in which the common owner may not create, stay the writer's.
     /// A dump that gives the writer the schema of its name comes from a server where `"$user"` found that schema.
@@ -74,7 +79,7 @@ enum OwnName {
               IF tg_tag = 'ALTER SCHEMA' AND item.identity = quote_ident(session_user) THEN
                 \(RoleTakeover.nameOwnSchema(of: "session_user"))
               END IF;
-              EXECUTE format('ALTER %s %s OWNER TO \(Role.owner)', replace(item.type, ' object', ''), item.identity);
+              EXECUTE format('ALTER %s %s OWNER TO \(Role.owner)', replace(item.type, 'statistics object', 'statistics'), item.identity);
             END LOOP;
             IF borrowed THEN PERFORM set_config('role', '\(Role.owner)', true); END IF;
           END $f$;
