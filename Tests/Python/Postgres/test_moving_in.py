@@ -410,8 +410,9 @@ def test_an_extension_works_through_a_failover_and_a_restore(cluster, shop, tmp_
 
 
 @pytest.mark.parametrize("is_user_first", [False, True])
-def test_a_writer_keeps_its_own_schema_and_its_default_privileges(cluster, old_server, create, user, is_user_first):
-    schema = """create schema app authorization app; set role app; create table account as select 'ada' as name;
+def test_a_writer_keeps_its_own_schema_and_its_default_revocations(cluster, old_server, create, user, is_user_first):
+    schema = """create schema app; grant all on schema app to app with grant option; set role app;
+        create table account as select 'ada' as name;
         grant usage on schema app to hr; alter default privileges grant select on tables to hr;
         alter default privileges revoke execute on functions from public"""
     old = old_database(old_server, f"own_{is_user_first}".lower(), schema)
@@ -423,17 +424,7 @@ def test_a_writer_keeps_its_own_schema_and_its_default_privileges(cluster, old_s
     hr = user("hr", "connect", "other")
     assert space.run("table account", **app) == ["ada"]
     space.run("create table later as select 1; create function payroll() returns int return 42", **app)
-    assert space.run("table app.later", **hr) == [1]
-    with pytest.raises(psycopg.errors.InsufficientPrivilege):
-        space.run("select app.payroll()", **hr)
-
-
-def test_default_grants_do_not_spread_to_the_tables_of_other_writers(cluster, old_server, create, user):
-    schema = """alter default privileges for role app grant select on tables to web;
-        create table salary (); alter table salary owner to hr"""
-    space = create("--copies=1")
-    space.run("drop table t")
-    cluster.ask("space", "import", "other", old_database(old_server, "two_owners", schema))
-    space.run("select 1", **user("app", "write", "other"))
-    space.run("create table bonus ()", **user("hr", "write", "other"))
-    assert space.run("select has_table_privilege('web', 'bonus', 'select')") == [False]
+    # The default grant would apply to the tables of all writers, and so is not taken over.
+    for statement in ("select app.payroll()", "table app.later"):
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            space.run(statement, **hr)

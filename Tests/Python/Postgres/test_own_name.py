@@ -10,6 +10,7 @@ OBJECTS = """
     create function wiki.one() returns int return 1;
     create view wiki.pages as table wiki.page;
     create sequence wiki.numbers;
+    create sequence wiki.versions owned by wiki.page.id;
     create statistics wiki.pairs on id, version from wiki.page;
     select 1 as one into wiki.copy
 """
@@ -35,6 +36,8 @@ def test_what_an_installer_gives_to_its_user_belongs_to_all_writers(wiki, user, 
         assert session.execute("select current_user").fetchone() == ("kintsugi_owner",)
         session.execute(f'set role "{name}"')
         session.execute(OBJECTS)
+        session.execute(f'alter table wiki.page owner to "{name}"')
+        assert session.execute("select current_user").fetchone() == (name,)
         assert owned_by_user(session) == []
     wiki.run("insert into wiki.page default values", **installer)
     wiki.run("alter table wiki.page add column title wiki.title", **other)
@@ -79,8 +82,10 @@ def test_what_a_writer_creates_without_a_role_stays_private(wiki, user):
     ada, bo = user("ada", "write"), user("bo", "write")
     wiki.run("create schema wiki; set role none; create table wiki.diary ()", **ada)
     wiki.run("set role ada; alter table wiki.diary add column line text; create index on wiki.diary (line)", **ada)
-    with pytest.raises(errors.InsufficientPrivilege):
-        wiki.run("table wiki.diary", **bo)
+    wiki.run("set role ada; create view wiki.lines as table wiki.diary; table wiki.lines", **ada)
+    for relation in ("diary", "lines"):
+        with pytest.raises(errors.InsufficientPrivilege):
+            wiki.run(f"table wiki.{relation}", **bo)
 
 
 def test_no_other_name_is_accepted(wiki, user):

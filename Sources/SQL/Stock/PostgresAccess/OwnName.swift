@@ -4,6 +4,8 @@
 /// `CREATE SCHEMA … AUTHORIZATION web` and `ALTER … OWNER TO web`, and what the writer creates after `SET ROLE web` would
 /// be out of its other sessions' reach. Event triggers run those commands as the writer's own role, and then give the
 /// objects to the common owner. They have only the session's rights. What is created after `SET ROLE NONE` stays private.
+///
+/// A writer whose own role has tables is left alone, because its new views, functions and partitions may need them.
 enum OwnName {
     /// A part of `ServerSetup.database`.
     static let script = """
@@ -11,32 +13,47 @@ enum OwnName {
         IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_share') THEN \(Self.triggers) END IF;
         """
 
-    /// It is `on` while a command runs as the writer's own role, although the session acts as the common owner.
-    private static let isBorrowed = "kintsugi.borrows_own_role"
+    /// While a command runs whose objects are to be shared, this is `role` and the role that the session had before.
+    /// It is `sharing` during the commands that share them, which fire the triggers too.
+    private static let formerRole = "kintsugi.former_role"
 
     /// A query can have thousands of statements. So its text is searched only once, and this setting keeps the answer.
     private static let namesItself = "kintsugi.names_own_role"
 
-    /// This trigger is not told what the command names, so it searches for a gift to the session's user: in the query's
+    private static let ownTables = """
+        SELECT FROM pg_shdepend d JOIN pg_class c ON c.oid = d.objid
+          WHERE d.refclassid = 'pg_authid'::regclass AND d.refobjid = to_regrole(quote_ident(session_user)) AND d.deptype = 'o'
+            AND d.classid = 'pg_class'::regclass AND c.relowner = d.refobjid AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't'
+        """
+
+    /// A trigger is not told what its command names, so this searches for a gift to the session's user: in the query's
     /// text, and in the call stack, which has the statements that functions put together.
+    private static let returnWithoutGift = #"""
+        IF tg_tag <> ALL ('{\#(Self.borrowingCommands.joined(separator: ","))}'::text[]) THEN RETURN; END IF;
+        gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
+          regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
+        GET DIAGNOSTICS calls = PG_CONTEXT;
+        IF split_part(current_setting('\#(Self.namesItself)', true), ' ', 1) IS DISTINCT FROM query THEN
+          PERFORM set_config('\#(Self.namesItself)', query || ' ' || (current_query() ~* gift), false);
+        END IF;
+        IF current_setting('\#(Self.namesItself)') <> query || ' true' AND calls !~* gift THEN RETURN; END IF;
+        """#
+
+    /// A sequence is the common owner's from the start, or it could not belong to a shared table.
     /// Within a `SECURITY DEFINER` function the role cannot change, and PostgreSQL then judges the command as it is.
     private static let borrowing = #"""
         CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_borrow_own_role() RETURNS event_trigger LANGUAGE plpgsql
           SET search_path = pg_catalog, pg_temp AS $f$
-          DECLARE query text := extract(epoch FROM statement_timestamp()); gift text; calls text;
+          DECLARE query text := extract(epoch FROM statement_timestamp()); gift text; calls text; former text := current_user;
           BEGIN
-            IF current_user <> '\#(Role.owner)' OR session_user = current_user THEN RETURN; END IF;
-            IF tg_tag <> ALL ('{\#(Self.borrowingCommands.joined(separator: ","))}'::text[]) THEN RETURN; END IF;
-            gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
-              regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
-            GET DIAGNOSTICS calls = PG_CONTEXT;
-            IF split_part(current_setting('\#(Self.namesItself)', true), ' ', 1) IS DISTINCT FROM query THEN
-              PERFORM set_config('\#(Self.namesItself)', query || ' ' || (current_query() ~* gift), true);
-            END IF;
-            IF current_setting('\#(Self.namesItself)') <> query || ' true' AND calls !~* gift THEN RETURN; END IF;
+            IF session_user = '\#(Role.owner)' OR former NOT IN ('\#(Role.owner)', session_user) THEN RETURN; END IF;
+            IF current_setting('role') <> former OR NOT pg_has_role(session_user, '\#(Role.owner)', 'MEMBER') THEN RETURN; END IF;
+            IF current_setting('\#(Self.formerRole)', true) <> '' THEN RETURN; END IF;
+            IF former = '\#(Role.owner)' THEN \#(Self.returnWithoutGift) END IF;
+            IF EXISTS (\#(Self.ownTables)) THEN RETURN; END IF;
             BEGIN
-              PERFORM set_config('role', session_user, true);
-              PERFORM set_config('\#(Self.isBorrowed)', 'on', true);
+              PERFORM set_config('role', CASE tg_tag WHEN 'CREATE SEQUENCE' THEN '\#(Role.owner)' ELSE session_user END, true);
+              PERFORM set_config('\#(Self.formerRole)', 'role ' || former, true);
             EXCEPTION WHEN insufficient_privilege THEN RETURN;
             END;
           END $f$;
@@ -61,12 +78,10 @@ enum OwnName {
         CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_share() RETURNS event_trigger LANGUAGE plpgsql
           SET search_path = pg_catalog, pg_temp AS $f$
           DECLARE item record; kinds text[] := '{\(Self.kinds.joined(separator: ","))}';
-            borrowed bool := current_setting('\(Self.isBorrowed)', true) IS NOT DISTINCT FROM 'on';
+            former text := substring(current_setting('\(Self.formerRole)', true) FROM '^role (.*)');
           BEGIN
-            IF current_setting('role') <> session_user OR current_user <> session_user THEN RETURN; END IF;
-            IF session_user = '\(Role.owner)' OR NOT pg_has_role('\(Role.owner)', 'MEMBER') THEN RETURN; END IF;
-            IF NOT borrowed AND tg_tag !~ '^(CREATE |SELECT INTO)' THEN RETURN; END IF;
-            PERFORM set_config('\(Self.isBorrowed)', '', true);
+            IF former IS NULL OR current_user <> current_setting('role') THEN RETURN; END IF;
+            PERFORM set_config('\(Self.formerRole)', 'sharing', true);
             FOR item IN SELECT classid, objid, o.type, o.identity, c.schema_name
               FROM pg_event_trigger_ddl_commands() c, pg_identify_object(classid, objid, 0) o
               WHERE o.type = ANY (kinds) AND NOT in_extension ORDER BY array_position(kinds, o.type)
@@ -81,7 +96,8 @@ enum OwnName {
               END IF;
               EXECUTE format('ALTER %s %s OWNER TO \(Role.owner)', replace(item.type, 'statistics object', 'statistics'), item.identity);
             END LOOP;
-            IF borrowed THEN PERFORM set_config('role', '\(Role.owner)', true); END IF;
+            PERFORM set_config('\(Self.formerRole)', '', true);
+            IF former <> current_user THEN PERFORM set_config('role', former, true); END IF;
           END $f$;
         """
 

@@ -224,7 +224,7 @@ package struct RestoreScript {
               AND roleid = to_regrole(quote_ident(item.role)) AND member = '\(Role.owner)'::regrole LIMIT 1));
         EXCEPTION WHEN invalid_grant_operation THEN
           CONTINUE WHEN item.step = 2;
-          IF \(self.isImport && isFinal) THEN \(RoleTakeover.block(for: "item.role"))
+          IF \(isFinal) THEN \(RoleTakeover.block(for: "item.role"))
           ELSE EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', item.role);
           END IF;
         END; END LOOP;

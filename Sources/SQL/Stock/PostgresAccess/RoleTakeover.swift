@@ -13,10 +13,12 @@ package enum RoleTakeover {
         """
         DECLARE writer name := \(role); writer_id oid := to_regrole(quote_ident(writer)); rule record;
         BEGIN
-          IF EXISTS (SELECT FROM pg_namespace WHERE nspname = writer AND nspowner = writer_id) THEN
+          IF EXISTS (SELECT FROM pg_namespace n WHERE nspname = writer
+            AND (nspowner = writer_id OR EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relowner = writer_id)))
+          THEN
             \(Self.nameOwnSchema(of: "writer"))
           END IF;
-          \(Self.passDefaultPrivileges)
+          \(Self.copyDefaultRevocations)
           EXECUTE format('REASSIGN OWNED BY %I TO \(Role.owner)', writer);
         END;
         """
@@ -46,32 +48,16 @@ package enum RoleTakeover {
         """#
     }
 
-    /// The common owner's defaults apply to what any writer creates. So it takes the role's revocations in any case, and
-    /// its grants only if no other role has tables, whose successors those grants would open to strangers. The grants
-    /// leave the role, or a restore would bring back those that the owner has revoked since.
-    private static let passDefaultPrivileges = """
+    /// The common owner's defaults apply to what any writer creates. So it takes only what the role has revoked: the
+    /// role's grants would open the tables of other writers to strangers.
+    private static let copyDefaultRevocations = """
         FOR rule IN
-          SELECT is_grant, privilege_type, is_grantable,
-            CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS receiver,
-            CASE WHEN defaclnamespace <> 0 THEN 'IN SCHEMA ' || defaclnamespace::regnamespace END AS scope,
-            CASE defaclobjtype WHEN 'r' THEN 'TABLES' WHEN 'S' THEN 'SEQUENCES' WHEN 'f' THEN 'FUNCTIONS'
-              WHEN 'T' THEN 'TYPES' WHEN 'n' THEN 'SCHEMAS' WHEN 'L' THEN 'LARGE OBJECTS' END AS kind
-          FROM pg_default_acl,
-            LATERAL (SELECT CASE defaclnamespace
-              WHEN 0 THEN acldefault(translate(defaclobjtype::text, 'S', 's')::"char", defaclrole) END AS acl) usual,
-            LATERAL ((SELECT true AS is_grant, * FROM aclexplode(defaclacl) EXCEPT SELECT true, * FROM aclexplode(usual.acl))
-              UNION ALL (SELECT false, * FROM aclexplode(usual.acl) EXCEPT SELECT false, * FROM aclexplode(defaclacl))) change
-          WHERE defaclrole = writer_id AND grantee NOT IN (writer_id, '\(Role.owner)'::regrole)
-            AND NOT (is_grant AND EXISTS (SELECT FROM pg_class WHERE relkind IN ('r', 'p') AND relpersistence <> 't'
-              AND relowner NOT IN (writer_id, '\(Role.superuser)'::regrole)))
+          SELECT privilege_type, CASE defaclobjtype WHEN 'f' THEN 'FUNCTIONS' ELSE 'TYPES' END AS kind
+          FROM pg_default_acl, LATERAL (SELECT privilege_type FROM aclexplode(acldefault(defaclobjtype, defaclrole)) WHERE grantee = 0
+            EXCEPT SELECT privilege_type FROM aclexplode(defaclacl) WHERE grantee = 0) revoked
+          WHERE defaclrole = writer_id AND defaclnamespace = 0 AND defaclobjtype IN ('f', 'T')
         LOOP
-          EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE \(Role.owner) %s %s %s ON %s %s %s %s', rule.scope,
-            CASE WHEN rule.is_grant THEN 'GRANT' ELSE 'REVOKE' END, rule.privilege_type, rule.kind,
-            CASE WHEN rule.is_grant THEN 'TO' ELSE 'FROM' END, rule.receiver,
-            CASE WHEN rule.is_grant AND rule.is_grantable THEN 'WITH GRANT OPTION' END);
-          CONTINUE WHEN NOT rule.is_grant;
-          EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %I %s REVOKE %s ON %s FROM %s', writer, rule.scope,
-            rule.privilege_type, rule.kind, rule.receiver);
+          EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE \(Role.owner) REVOKE %s ON %s FROM PUBLIC', rule.privilege_type, rule.kind);
         END LOOP;
         """
 }
