@@ -202,6 +202,15 @@ def test_a_key_that_sqlite_numbers_goes_on_counting_in_postgres(twins, addresses
         assert twins.postgres.run(f"INSERT INTO {table} (name) VALUES ('a') RETURNING id").rows == [("8",)]
 
 
+@pytest.mark.parametrize("kind", ["timestamp(3)", "timestamptz(6)"])
+def test_a_dump_has_the_current_time_as_the_default_of_a_column_with_a_precision(twins, addresses, kind):
+    assert not twins.embedded.run(f"CREATE TABLE post (made {kind} DEFAULT CURRENT_TIMESTAMP)").code
+    assert obstacles(twins.embedded) == []
+    load_dump(addresses)
+    inserted = twins.postgres.run("INSERT INTO post DEFAULT VALUES RETURNING abs(extract(epoch FROM made - now())) < 1")
+    assert inserted.rows == [("t",)]
+
+
 def test_a_dump_has_the_indexes_of_a_materialized_view(twins, addresses):
     statements = ["CREATE MATERIALIZED VIEW daily AS SELECT 1 AS day", "CREATE UNIQUE INDEX by_day ON daily (day)"]
     assert not twins.embedded.run(*statements).code

@@ -83,8 +83,12 @@ package struct StoredExpression: Hashable {
         let stored = StoredCheck.removed(from: self.sql)
         var legacy = schema
         legacy.downgrade()
-        for keepsCasts in [false, true] {
-            let guess = BackTranslation(truthColumns: Set(columns), keepsCasts: keepsCasts).source(of: stored)
+        var guesses = [false, true].map {
+            BackTranslation(truthColumns: Set(columns), keepsCasts: $0).source(of: stored)
+        }
+        // The current time is stored without a source, also where the column's precision rounds it.
+        if case .defaultValue(let type) = self.role, type.isMoment { guesses.append("now()") }
+        for guess in guesses {
             let translations = [legacy, schema].compactMap { self.translation(of: guess, in: $0) }
             let isCertain = translations.contains {
                 $0.warnings.isEmpty && Self.gist(of: $0.sql) == Self.gist(of: stored)

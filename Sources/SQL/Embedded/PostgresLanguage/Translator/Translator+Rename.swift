@@ -135,9 +135,9 @@ extension Translator {
     /// Of a check or a foreign key.
     private func renameConstraint(_ old: String, to new: String, of table: String) throws -> Statement {
         let own = QualifiedName.beside(table, old)
-        guard var definition = self.schema.tables[table].flatMap({ TableDefinition($0.definition) }),
-            definition.rename(of: table, from: [old, own], to: new)
-        else {
+        var stored = self.schema.tables[table].flatMap { TableDefinition($0.definition) }
+        stored?.storeNames(of: table)
+        guard var definition = stored, definition.rename(of: table, from: [old, own], to: new) else {
             throw LanguageError(
                 "42704", "constraint \"\(old)\" for table \"\(QualifiedName.plain(table))\" does not exist")
         }
