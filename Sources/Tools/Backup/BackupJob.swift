@@ -17,6 +17,8 @@ package struct BackupJob {
     private static let maxYields = 3
     /// Migrations come in series, and the next dump would be in the way of the next one.
     private static let secondsAfterYield = 5
+    /// A migration that keeps its locks for longer makes the backup incomplete, as any locked table does.
+    private static let secondsForMigration = 3600
     private static let maxReasonBytes = 300
 
     /// It belongs to the cluster's own series, so a new, empty cluster never deletes the backups of the one that it replaces.
@@ -187,8 +189,13 @@ package struct BackupJob {
         }
     }
 
+    /// Lasts for as long as a transaction keeps a table locked, since the next dump would fail on that.
     private func pauseAfterYield(of space: SpaceDefinition, _ progress: BackupProgress) throws {
-        for _ in 0..<Self.secondsAfterYield {
+        let contents = PostgresContents(cluster: self.cluster, name: space.name)
+        var lockers: Set<String> = []
+        for second in 0..<Self.secondsForMigration {
+            let earlier = exchange(&lockers, with: contents.transactionsWithExclusiveLocks())
+            if second >= Self.secondsAfterYield, lockers.isDisjoint(with: earlier) { return }
             try self.checkCancellation()
             try progress("saving \(space.name)", 0)
             self.cluster.host.sleep(.seconds(1))

@@ -70,6 +70,23 @@ def test_readers_do_not_queue_behind_migrations_during_a_backup(kintsugi, tmp_pa
         restored.execute("select one, two from items")
 
 
+@pytest.mark.long
+def test_a_backup_that_has_given_way_outwaits_a_long_migration(kintsugi, tmp_path):
+    words = [BINARY, "backup", "create", tmp_path, "--space", "first", "--max-rate", "8mb", *kintsugi.flags]
+    waiting = "select from pg_locks where not granted"
+    with connect(kintsugi, "first") as migrator, connect(kintsugi, "first") as reader, ThreadPoolExecutor() as pool:
+        migrator.execute("create unlogged table bulk as select repeat('x', 1000) from generate_series(1, 80000)")
+        with subprocess.Popen(words, env=ENVIRONMENT) as backup:
+            eventually("the dump", lambda: reader.execute("select from pg_stat_progress_copy").fetchall())
+            # This outlasts the backup's pause, and then pg_dump's wait for a lock.
+            migration = pool.submit(migrator.execute, "lock table items; select pg_sleep(35)")
+            eventually("the migration's wait", lambda: reader.execute(waiting).fetchall())
+            reader.execute("table items")
+            migration.result()
+        migrator.execute("drop table bulk")
+    assert backup.returncode == 0
+
+
 def test_a_restore_names_the_grants_that_it_brings_back(kintsugi, tmp_path):
     with connect(kintsugi, "second") as session:
         session.execute("""create role hr; create role bob in role hr; create table pay (); create table gone ();

@@ -28,6 +28,16 @@ struct PostgresContents: SpaceContents {
         try self.connect(Self.timeoutMilliseconds.dump).copyOut("DUMP YIELDING") { try writer.write($0) }
     }
 
+    /// Those that keep readers from a table. Empty if the space does not answer.
+    func transactionsWithExclusiveLocks() -> Set<String> {
+        let query = """
+            SET search_path = pg_catalog, pg_temp; SELECT DISTINCT virtualtransaction FROM pg_locks JOIN pg_class c ON c.oid = relation
+            WHERE mode = 'AccessExclusiveLock' AND relpersistence <> 't'
+            """
+        let names = try? Impatience.after(seconds: 3) { try self.connect(3000, forSQL: true).column(query) }
+        return Set(names ?? [])
+    }
+
     func restore(from reader: SpaceReader, warn: (String) -> Void) throws {
         var errors: String?
         do {
