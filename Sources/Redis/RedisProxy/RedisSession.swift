@@ -193,7 +193,7 @@ package struct RedisSession {
     /// To be called many times a second.
     package mutating func tick(now: Instant) {
         guard self.mode == .following, let since = self.unservedSince else { return }
-        guard now - since < self.patience else { return self.giveUpAfterOutage() }
+        guard now - since < self.patience else { return self.sendAway(because: "no node has served the proxy in time") }
         self.advance(now)
     }
 
@@ -388,7 +388,7 @@ package struct RedisSession {
     private mutating func enter(_ space: SpaceMark?) {
         if space != self.history.current { self.link?.attachment = nil }
         guard let space, self.history.enter(space, as: self.state.database) else {
-            return self.giveUp(because: "the cache was restored, recovered or replaced")
+            return self.sendAway(because: "the cache was restored, recovered or replaced")
         }
     }
 
@@ -426,12 +426,12 @@ package struct RedisSession {
         self.giveUp(with: .error("NOQUORUM nothing was written: \(reason)"))
     }
 
-    /// Job queues outlast an outage of Redis by reconnecting, but exit at an error that they do not know. So the client
+    /// Job queues outlast an outage or a restore of Redis by reconnecting, but exit at an error that they do not know. So the client
     /// only loses its connection, which leaves each outcome open. As at a node, a lone request that has certainly not
     /// taken effect gets `LOADING`, which libraries take for a reason to try again.
-    private mutating func giveUpAfterOutage() {
+    private mutating func sendAway(because reason: String) {
         guard self.requests.all.count == 1, self.requests.all.first?.isInDoubt == false else { return self.close() }
-        self.giveUp(with: .error("LOADING NOQUORUM nothing was written: no node has served the proxy in time"))
+        self.giveUp(with: .error("LOADING NOQUORUM nothing was written: \(reason)"))
     }
 
     /// - Parameter error: for the requests that have certainly not taken effect.

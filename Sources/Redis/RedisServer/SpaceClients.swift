@@ -121,7 +121,12 @@ extension RedisServer {
         self.endListeners(in: space)
         // Their batches will get no reply.
         for id in clients.subscribers.saying.compactMap(\.connection) { self.connections[id]?.close() }
-        for id in clients.waiting.clients.keys { _ = self.unblock(id, .spaceDropped) }
+        // After a restore, a worker has to reconnect, and would exit at an error.
+        let successor = self.backend?.space(numbered: UInt32(clamping: clients.firstDatabase))
+        let isReplaced = successor != nil && successor != space
+        for id in clients.waiting.clients.keys {
+            if isReplaced { self.connections[id]?.cutOff() } else { _ = self.unblock(id, .spaceDropped) }
+        }
         self.spaces[space] = nil
         self.speakers[clients.speaker] = nil
         self.backend?.closed(clients.speaker)

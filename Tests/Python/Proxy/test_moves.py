@@ -152,6 +152,19 @@ def test_a_restore_closes_the_caches_clients(cluster, proxy, tmp_path):
     assert proxy.client(db=database).get("counter") == b"1"
 
 
+def test_a_restore_ends_the_connections_of_waiting_workers_without_an_error(cluster, proxy, tmp_path):
+    database = space(cluster, "create queue")["number"]
+    cluster.say("backup", "create", str(tmp_path / "backups"), "--space", "queue")
+    at_node, through_proxy = direct(cluster, 1, database), proxy.client(db=database)
+    workers = [at_node.connection_pool.get_connection(), through_proxy.connection]
+    for worker in workers:
+        worker.send_command("BRPOP", "jobs", 0)
+    cluster.say("backup", "restore", str(tmp_path / "backups"), "--space", "queue", "--replace")
+    for worker in workers:
+        with pytest.raises(redis.ConnectionError, match=r"closed by server|reset"):
+            worker.read_response()
+
+
 @pytest.mark.long
 def test_primary_backup_closes_nobody_if_no_write_is_lost(cluster, proxy):
     database = space(cluster, "create lossy --strategy primary-backup")["number"]
