@@ -55,6 +55,16 @@ def test_a_worker_takes_a_long_backlog_with_or_without_a_replica(cluster):
         assert cache.lpop("due") is None
 
 
+def test_a_long_reply_does_not_get_the_next_pop_refused(cluster):
+    cache = clients(cluster, "beside")[0]
+    cache.eval("for i = 1, 34 do redis.call('rpush', 'due', ARGV[1]) end", 0, EVENT)
+    cache.rpush("other", "job")
+    take = "return redis.call('lpop', 'due', 99)"
+    cache.script_load(take)
+    replies = cache.pipeline(transaction=False).eval(take, 0).lpop("other").execute()
+    assert replies == [[EVENT] * 34, b"job"]
+
+
 def test_the_verdict_names_a_cache_whose_scripts_keep_being_undone(cluster):
     cache = clients(cluster, "stuck")[0]
 

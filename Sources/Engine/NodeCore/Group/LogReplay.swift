@@ -166,7 +166,7 @@ package struct LogReplay {
     }
 
     private mutating func apply(_ command: UnsafeRawBufferPointer, _ sequence: UInt64, of run: Run, session at: Int) {
-        let replyLimit = self.sessions[at].replyLimit(keeping: self.maxKeptReplyBytes)
+        let replyLimit = self.sessions[at].replyLimit(keeping: self.maxKeptReplyBytes, version: self.call.version)
         while true {
             self.call.budget = .max
             self.call.beginCommand(sequence, of: run, replyLimit: replyLimit)

@@ -193,7 +193,8 @@ extension NodeCore {
         guard self.memory.fits(group.machine, of: group) else { return false }
         // Reads that the client sent before this write are answered first, so that they do not see it.
         if isOwn { self.answerReads(before: sequence, in: group) }
-        let replyLimit = group.sessions[at].replyLimit(keeping: self.configuration.maxKeptReplyBytes)
+        let replyLimit = group.sessions[at].replyLimit(
+            keeping: self.configuration.maxKeptReplyBytes, version: self.call.version)
         self.call.beginCommand(sequence, of: block.run, replyLimit: replyLimit)
         let key = CommandKey(origin: block.origin, run: block.run, sequence: sequence)
         if group.crashGuard?.isSuspect(key) == true {

@@ -21,7 +21,16 @@ package struct Session: Sendable {
 
     /// The room for the next reply (`Call.replyLimit`). It depends only on the kept replies, which are replicated, so
     /// all replicas refuse the same commands.
-    func replyLimit(keeping limit: Int) -> Int { self.keptBytes < limit ? Self.maxReplyBytes : 0 }
+    ///
+    /// From version 10 on, one reply beyond the usual size does not count. It alone could reach the limit, and the
+    /// commands of other clients that are behind it in the log would be refused.
+    func replyLimit(keeping limit: Int, version: UInt16) -> Int {
+        guard self.keptBytes >= limit else { return Self.maxReplyBytes }
+        guard version >= Feature.undoneTransactions.version, let largest = self.lengths.max(),
+            largest > Self.maxReplyBytes
+        else { return 0 }
+        return self.keptBytes - Int(largest) < limit ? Self.maxReplyBytes : 0
+    }
 
     init(node: NodeID, run: Run) {
         self.node = node
