@@ -88,6 +88,8 @@ struct LockTests {
         try log.append([2])
         #expect(throws: PosixError(EIO)) { try log.sync() }
         #expect(try self.b.kernel.contents("data") == [0, 2])
+        #expect(throws: PosixError(EIO)) { try log.kernel.flush(log.node, log.handle) }
+        try log.kernel.flush(log.node, log.handle)
     }
 
     @Test func aRenewedLeaseKeepsItsLocks() throws {

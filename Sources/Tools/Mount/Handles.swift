@@ -13,14 +13,27 @@ final class FileHandle: Sendable {
     let writesPages: Bool
     let isDirect: Bool
     let isSynchronous: Bool
+    let appends: Bool
+    /// The node's count of losses when a `close` last reported one.
+    private let reportedLosses: Locked<Int>
 
-    init(losses: Int, refusals: Int, isWriter: Bool, writesPages: Bool, isDirect: Bool, isSynchronous: Bool) {
+    init(
+        losses: Int, refusals: Int, isWriter: Bool, writesPages: Bool, isDirect: Bool, isSynchronous: Bool,
+        appends: Bool
+    ) {
         self.losses = losses
         self.refusals = refusals
         self.isWriter = isWriter
         self.writesPages = writesPages
         self.isDirect = isDirect
         self.isSynchronous = isSynchronous
+        self.appends = appends
+        self.reportedLosses = Locked(losses)
+    }
+
+    /// Returns whether an earlier `close` has reported all these losses, and notes that this one does.
+    func noteClose(afterLosses count: Int) -> Bool {
+        self.reportedLosses.quietly { exchange(&$0, with: count) == count }
     }
 }
 

@@ -106,7 +106,7 @@ extension MountedSpace {
         let handle = FileHandle(
             losses: node.losses, refusals: node.refusals, isWriter: isWriter, writesPages: writesPages,
             isDirect: isDirect,
-            isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0)
+            isSynchronous: Int32(bitPattern: flags) & O_DSYNC != 0, appends: Int32(bitPattern: flags) & O_APPEND != 0)
         var openFlags: UInt32 = 0
         if isKept, !hasUnseenPages { openFlags |= UInt32(FOPEN_KEEP_CACHE) }
         if isDirect { openFlags |= UInt32(FOPEN_DIRECT_IO) }
@@ -193,7 +193,14 @@ extension MountedSpace {
     /// A descriptor is closed, which ends its owner's locks on the file. A reader that has no exclusive lock is not told of
     /// the failures of other descriptors' writes.
     func flush(_ node: Node, _ handle: UInt64, by owner: FileLock.Owner) throws(PosixError) {
-        if try self.handles.file(handle).isWriter { return try self.sync(node, handle, unlocking: [owner]) }
+        let file = try self.handles.file(handle)
+        // Each child of a service closes the log that it has inherited, and would exit with an error for an old loss.
+        if file.isWriter, file.appends, case let losses = node.lock.withLock({ node.losses }), losses > file.losses,
+            file.noteClose(afterLosses: losses)
+        {
+            return try node.lock.withLock { () throws(PosixError) in try self.close(node, unlocking: [owner]) }
+        }
+        if file.isWriter { return try self.sync(node, handle, unlocking: [owner]) }
         guard self.keeper.lease.owners(of: node.number).contains(owner) else { return }
         if node.lock.withLock({ self.closeReader(of: node, unlocking: [owner]) }) { return }
         try self.sync(node, handle, unlocking: [owner])

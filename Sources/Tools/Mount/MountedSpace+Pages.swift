@@ -35,7 +35,7 @@ extension MountedSpace {
         }
     }
 
-    /// An append builds on nothing, so a log goes on after a loss. Its descriptor's syncs and its close still fail.
+    /// An append builds on nothing, so a log goes on after a loss. Its descriptor's syncs still fail, and so does its next close.
     func answerWrite(
         of count: Int, to node: Node, by handle: UInt64, appends: Bool = false, _ write: () throws(PosixError) -> Void
     )
