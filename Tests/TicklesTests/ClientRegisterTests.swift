@@ -112,6 +112,20 @@ import Testing
         #expect(self.round(of: 1, after: 1) == [2])
     }
 
+    @Test func aHostThatBootsLateStillTellsTheHolderOfItsFormerClients() {
+        var register = ClientRegister(node: NodeID(1), address: Self.address)
+        register.remember(Self.list([7]))
+        register.connect(NodeID(2))
+        let settled = ClientReport(holder: NodeID(2), replacesOthers: true, clients: Self.list([]))
+        register.receive(settled, from: NodeID(2))
+        var sent: [ClientList] = []
+        register.sendOwedReports { report, _ in
+            sent.append(report.clients)
+            return true
+        }
+        #expect(sent == [Self.list([7])])
+    }
+
     @Test mutating func aReportThatWasHandedOnReplacesNoNewerOne() {
         self.hold(1, with: [2])
         let old = ClientReport(holder: NodeID(1), replacesOthers: true, clients: Self.list([1]))

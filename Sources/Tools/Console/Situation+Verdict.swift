@@ -47,8 +47,8 @@ extension Situation {
                 remedy: Answer(
                     title: "Keep node \(lockout.node) stopped, and set it up anew",
                     detail:
-                        "As it is, it would serve other data. On its host, move /etc/kintsugi and the contents of its data directory away first.",
-                    command: "kintsugi setup --seed cluster.seed", runbook: .lostMajority))
+                        "As it is, it would serve other data. On its host, move /etc/kintsugi and the contents of its data directory away. Then give it a new join file with `kintsugi setup --seed`.",
+                    command: "kintsugi node add HOST --out FILE", runbook: .lostMajority))
         }
         guard lockout.reason != .otherCluster else {
             return Finding(

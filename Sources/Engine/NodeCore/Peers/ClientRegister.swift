@@ -121,7 +121,11 @@ package struct ClientRegister: Sendable {
         guard isFirstHand || self.report(of: report.holder) == nil else { return }
         // The holder has finished its rounds, so the older clients need no more tickles. A host that holds the address
         // itself keeps them for its own rounds.
-        if isFirstHand, report.replacesOthers, self.tenure == nil { self.reports = [] }
+        // After a start, this node's own report may have clients that the holder has never heard of.
+        if isFirstHand, report.replacesOthers, self.tenure == nil {
+            let isOwnUnsent = self.owed[peer]?.contains(self.node) == true
+            self.reports.removeAll { $0.holder != self.node || !isOwnUnsent }
+        }
         self.keep(ClientReport(holder: report.holder, replacesOthers: false, clients: report.clients))
         // The rounds begin again, but keep their distance from the last one.
         if let rounds = self.tenure?.roundsDone, report.clients.count > 0 { self.tenure?.roundsDone = min(rounds, 1) }
