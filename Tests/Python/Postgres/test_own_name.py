@@ -10,7 +10,6 @@ OBJECTS = """
     create function wiki.one() returns int return 1;
     create view wiki.pages as table wiki.page;
     create sequence wiki.numbers;
-    create sequence wiki.versions owned by wiki.page.id;
     create statistics wiki.pairs on id, version from wiki.page;
     select 1 as one into wiki.copy
 """
@@ -86,6 +85,13 @@ def test_what_a_writer_creates_without_a_role_stays_private(wiki, user):
     for relation in ("diary", "lines"):
         with pytest.raises(errors.InsufficientPrivilege):
             wiki.run(f"table wiki.{relation}", **bo)
+
+
+def test_a_program_that_only_sets_its_role_goes_on_as_in_earlier_releases(wiki, user):
+    login = user("cy", "write")
+    wiki.run("create schema wiki; set role cy; create table wiki.page (id serial)", **login)
+    wiki.run("set role cy; alter sequence wiki.page_id_seq owner to cy", **login)
+    assert wiki.run("select tableowner from pg_tables where schemaname = 'wiki'") == ["cy"]
 
 
 def test_no_other_name_is_accepted(wiki, user):

@@ -5,11 +5,13 @@
 /// be out of its other sessions' reach. Event triggers run those commands as the writer's own role, and then give the
 /// objects to the common owner. They have only the session's rights. What is created after `SET ROLE NONE` stays private.
 ///
-/// A writer whose own role has tables is left alone, because its new views, functions and partitions may need them.
+/// Programs of earlier releases rely on what `SET ROLE web` does. So it shares only for a writer that has created a schema
+/// for its own name, which those releases refused. A writer whose own role has tables is left alone altogether, because
+/// its new views, functions and partitions may need them.
 enum OwnName {
     /// A part of `ServerSetup.database`.
     static let script = """
-        \(Self.borrowing) \(Self.sharing)
+        \(Self.marking) \(Self.borrowing) \(Self.sharing)
         IF NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kintsugi_share') THEN \(Self.triggers) END IF;
         """
 
@@ -19,6 +21,22 @@ enum OwnName {
 
     /// A query can have thousands of statements. So its text is searched only once, and this setting keeps the answer.
     private static let namesItself = "kintsugi.names_own_role"
+
+    /// Stored with the role of a writer that has created a schema for its own name. So a backup keeps it.
+    private static let mark = "kintsugi.shares_own_name"
+
+    private static let isMarked = """
+        EXISTS (SELECT FROM pg_db_role_setting
+          WHERE setrole = to_regrole(quote_ident(session_user)) AND '\(Self.mark)=on' = ANY (setconfig))
+        """
+
+    /// Only a superuser can store a setting that the server does not know.
+    private static let marking = """
+        CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_mark_own_role() RETURNS void SECURITY DEFINER LANGUAGE plpgsql
+          SET search_path = pg_catalog, pg_temp AS $f$ BEGIN
+            IF NOT \(Self.isMarked) THEN ALTER ROLE SESSION_USER SET \(Self.mark) = 'on'; END IF;
+          END $f$;
+        """
 
     private static let ownTables = """
         SELECT FROM pg_shdepend d JOIN pg_class c ON c.oid = d.objid
@@ -39,7 +57,6 @@ enum OwnName {
         IF current_setting('\#(Self.namesItself)') <> query || ' true' AND calls !~* gift THEN RETURN; END IF;
         """#
 
-    /// A sequence is the common owner's from the start, or it could not belong to a shared table.
     /// Within a `SECURITY DEFINER` function the role cannot change, and PostgreSQL then judges the command as it is.
     private static let borrowing = #"""
         CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_borrow_own_role() RETURNS event_trigger LANGUAGE plpgsql
@@ -49,13 +66,14 @@ enum OwnName {
             IF session_user = '\#(Role.owner)' OR former NOT IN ('\#(Role.owner)', session_user) THEN RETURN; END IF;
             IF current_setting('role') <> former OR NOT pg_has_role(session_user, '\#(Role.owner)', 'MEMBER') THEN RETURN; END IF;
             IF current_setting('\#(Self.formerRole)', true) <> '' THEN RETURN; END IF;
-            IF former = '\#(Role.owner)' THEN \#(Self.returnWithoutGift) END IF;
+            IF former = '\#(Role.owner)' THEN \#(Self.returnWithoutGift) ELSIF NOT \#(Self.isMarked) THEN RETURN; END IF;
             IF EXISTS (\#(Self.ownTables)) THEN RETURN; END IF;
             BEGIN
-              PERFORM set_config('role', CASE tg_tag WHEN 'CREATE SEQUENCE' THEN '\#(Role.owner)' ELSE session_user END, true);
+              PERFORM set_config('role', session_user, true);
               PERFORM set_config('\#(Self.formerRole)', 'role ' || former, true);
             EXCEPTION WHEN insufficient_privilege THEN RETURN;
             END;
+            IF tg_tag = 'CREATE SCHEMA' THEN PERFORM kintsugi_mark_own_role(); END IF;
           END $f$;
         """#
 
