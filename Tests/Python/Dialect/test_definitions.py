@@ -244,6 +244,26 @@ def test_an_unnamed_constraint_keeps_the_name_that_it_was_given(twins, schema, c
     assert comparison.verdict == Verdict.SAME, str(comparison)
 
 
+@pytest.mark.parametrize("table", ["item", "subscription_renewal_reminder_delivery_attempts", "é" * 31])
+@pytest.mark.parametrize("schema", ["public", "shop"])
+def test_a_constraint_can_be_dropped_by_the_name_that_postgres_gives_it(twins, schema, table):
+    column = "preferred_billing_contact_of_the_parent_organization"
+    twins.prepare(
+        "CREATE SCHEMA shop",
+        f"SET search_path = {schema}",
+        "CREATE TABLE maker (id int PRIMARY KEY)",
+        f"""CREATE TABLE {table} (low int CHECK (high > 0), high int CHECK (low < high),
+            {column}_a int REFERENCES maker CHECK ({column}_a > 0), {column}_b int REFERENCES maker)""",
+        f"ALTER TABLE {table} ADD {column}_c int REFERENCES maker CHECK ({column}_c > low)",
+    )
+    names = f"""SELECT conname, 3 = ANY (conkey), 5 = ANY (conkey) FROM pg_constraint
+        WHERE contype IN ('c', 'f') AND connamespace = '{schema}'::regnamespace"""
+    expected = twins.postgres.run(names).rows
+    assert sorted(twins.embedded.run(names).rows) == sorted(expected)
+    twins.prepare(*(f"ALTER TABLE {table} DROP CONSTRAINT {row[0]}" for row in expected))
+    assert twins.embedded.run(names).rows == []
+
+
 def test_an_unnamed_check_of_a_table_is_reported_as_a_check(twins):
     twins.prepare("CREATE TABLE span (low int, high int, CHECK (low < high))")
     comparison = twins.compare("INSERT INTO span VALUES (5, 1)")

@@ -262,16 +262,16 @@ extension TableDefinition {
         var names: Set<String> = []
         func add(_ constraint: Constraint, _ column: String?) {
             var item: Listed
+            let generated: GeneratedName
             switch constraint.kind {
             case .check:
                 guard !constraint.isTypeCheck else { return }
                 let text = QualifiedName.spread(constraint.tokens.joined(separator: " "))
                 let mentioned = quotedNames(in: text)
                 let used = self.columns.map(\.name).filter { mentioned.contains($0) }
-                let only = column ?? (used.count == 1 ? used[0] : nil)
-                item = Listed(
-                    name: ([table] + (only.map { [$0] } ?? []) + ["check"]).joined(separator: "_"), kind: .check,
-                    columns: used.isEmpty ? column.map { [$0] } ?? [] : used, definition: unquoted(text))
+                let columns = used.isEmpty ? column.map { [$0] } ?? [] : used
+                generated = GeneratedName(table: table, columns: columns.count == 1 ? columns : [], label: "check")
+                item = Listed(name: generated.text(), kind: .check, columns: columns, definition: unquoted(text))
                 item.condition = constraint.tokens.dropFirst().first.map {
                     StoredExpression(Self.inner($0), as: .condition, of: table)
                 }
@@ -282,8 +282,9 @@ extension TableDefinition {
                 else { return }
                 let columns = column.map { [$0] } ?? constraint.columns
                 let hasList = place + 2 < tokens.count && tokens[place + 2].startsExactly(with: "(")
+                generated = GeneratedName(table: table, columns: columns, label: "fkey")
                 item = Listed(
-                    name: ([table] + columns + ["fkey"]).joined(separator: "_"), kind: .foreignKey, columns: columns,
+                    name: generated.text(), kind: .foreignKey, columns: columns,
                     target: Self.plain(tokens[place + 1]),
                     targetColumns: hasList ? Self.names(in: tokens[place + 2]) : [],
                     definition:
@@ -295,12 +296,11 @@ extension TableDefinition {
                 let isStored = storedNames.contains(name) || storedNames.contains(QualifiedName.plain(name))
                 return names.contains(name) || isStored && constraint.name == nil
             }
-            let stem = constraint.name ?? item.name
-            item.name = stem
+            item.name = constraint.name ?? item.name
             var number = 0
             while isTaken(item.name) {
                 number += 1
-                item.name = "\(stem)\(number)"
+                item.name = constraint.name.map { "\($0)\(number)" } ?? generated.text(number: number)
             }
             names.insert(item.name)
             result.append(item)
