@@ -3,7 +3,7 @@
 /// The scripts are for the superuser, with `search_path = pg_catalog`, and may be repeated.
 package enum ServerSetup {
     /// Raise it with any change to a script here, in `OwnName` or in `ExtensionGrants`, so that existing spaces run it.
-    package static let version = 5
+    package static let version = 6
     /// Within a copy's directory. With a backend's process ID, it names the file that has the client's address.
     package static let addressPrefix = "run/client-"
     /// They would pass by `StreamCommand`, and by the wait for the quorum.
