@@ -63,39 +63,6 @@ def test_a_dump_fills_a_large_object_after_it_has_given_it_to_the_user(wiki, use
         assert session.execute("select lo_get(9), lo_unlink(9)").fetchone() == (b"x", 1)
 
 
-@pytest.fixture
-def defaults(wiki):
-    yield wiki
-    reset = """drop schema wiki cascade; alter default privileges for role kintsugi_owner, ada grant execute on functions to public;
-        alter default privileges for role kintsugi_owner, ada revoke all on tables from web"""
-    wiki.run_directly(wiki.roles()[0], reset)
-
-
-def test_a_dump_s_default_revocations_hold_and_its_default_grants_get_a_warning(defaults, user):
-    ada, web = user("ada", "write"), user("web", "connect")
-    warnings = []
-    with defaults.connect(**ada) as session:
-        session.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
-        session.execute("create schema wiki; grant usage on schema wiki to web")
-        session.execute("ALTER DEFAULT PRIVILEGES FOR ROLE ada REVOKE ALL ON FUNCTIONS FROM PUBLIC")
-        assert warnings == []
-        session.execute("ALTER DEFAULT PRIVILEGES FOR ROLE ada GRANT SELECT ON TABLES TO web")
-        assert warnings == ['the default grants of role "ada" do not apply to what it creates as kintsugi_owner']
-        assert session.execute("select current_user").fetchone() == ("kintsugi_owner",)
-    defaults.run("create function wiki.payroll() returns int return 42; create table wiki.page ()", **ada)
-    for statement in ("select wiki.payroll()", "table wiki.page"):
-        with pytest.raises(errors.InsufficientPrivilege):
-            defaults.run(statement, **web)
-
-
-def test_a_gift_in_the_same_query_leaves_a_default_grant_to_the_common_owner(defaults, user):
-    ada, web = user("ada", "write"), user("web", "connect")
-    script = """create schema wiki authorization ada; grant usage on schema wiki to web;
-        alter default privileges grant select on tables to web; create table wiki.page as select 1"""
-    defaults.run(script, **ada)
-    assert defaults.run("table wiki.page", **web) == [1]
-
-
 def test_a_function_can_give_a_schema_to_the_user(wiki, user):
     clone = "do $$ begin execute format('create schema wiki %s %I', 'authorization', session_user); end $$"
     wiki.run(clone, **user("ada", "write"))

@@ -4,7 +4,6 @@
 /// `CREATE SCHEMA … AUTHORIZATION web` and `ALTER … OWNER TO web`, and what the writer creates after `SET ROLE web` would
 /// be out of its other sessions' reach. Event triggers run those commands as the writer's own role, and then give the
 /// objects to the common owner. They have only the session's rights. What is created after `SET ROLE NONE` stays private.
-/// Of `ALTER DEFAULT PRIVILEGES FOR ROLE web`, the common owner takes the revocations, as in a `RoleTakeover`.
 ///
 /// Programs of earlier releases rely on what `SET ROLE web` does. So it shares only for a writer that has created a schema
 /// for its own name, which those releases refused. A writer whose own role has tables is left alone altogether, because
@@ -45,24 +44,12 @@ enum OwnName {
             AND d.classid = 'pg_class'::regclass AND c.relowner = d.refobjid AND c.relkind IN ('r', 'p') AND c.relpersistence <> 't'
         """
 
-    private static let namePattern = #"""
-        format($r$("%1$s"|%1$s(?![\w$])|session_user\M)$r$, regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'))
-        """#
-
-    private static let altersDefaults = "tg_tag = 'ALTER DEFAULT PRIVILEGES'"
-
-    /// It has a search of its own, because a gift elsewhere in the query must not change whose defaults are meant.
-    private static let returnWithoutOwnDefaults = #"""
-        GET DIAGNOSTICS calls = PG_CONTEXT;
-        IF current_query() || calls !~* ($r$\mdefault\s+privileges\s[^;]*\mfor\s+(role|user)\s+$r$ || \#(Self.namePattern))
-        THEN RETURN; END IF;
-        """#
-
     /// A trigger is not told what its command names, so this searches for a gift to the session's user: in the query's
     /// text, and in the call stack, which has the statements that functions put together.
     private static let returnWithoutGift = #"""
         IF tg_tag <> ALL ('{\#(Self.borrowingCommands.joined(separator: ","))}'::text[]) THEN RETURN; END IF;
-        gift := $r$\m(authorization|owner\s+to)\s+$r$ || \#(Self.namePattern);
+        gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
+          regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
         GET DIAGNOSTICS calls = PG_CONTEXT;
         IF split_part(current_setting('\#(Self.namesItself)', true), ' ', 1) IS DISTINCT FROM query THEN
           PERFORM set_config('\#(Self.namesItself)', query || ' ' || (current_query() ~* gift), false);
@@ -79,11 +66,7 @@ enum OwnName {
             IF session_user = '\#(Role.owner)' OR former NOT IN ('\#(Role.owner)', session_user) THEN RETURN; END IF;
             IF current_setting('role') <> former OR NOT pg_has_role(session_user, '\#(Role.owner)', 'MEMBER') THEN RETURN; END IF;
             IF current_setting('\#(Self.formerRole)', true) <> '' THEN RETURN; END IF;
-            IF former = session_user THEN
-              IF \#(Self.altersDefaults) OR NOT \#(Self.isMarked) THEN RETURN; END IF;
-            ELSIF \#(Self.altersDefaults) THEN \#(Self.returnWithoutOwnDefaults)
-            ELSE \#(Self.returnWithoutGift)
-            END IF;
+            IF former = '\#(Role.owner)' THEN \#(Self.returnWithoutGift) ELSIF NOT \#(Self.isMarked) THEN RETURN; END IF;
             IF EXISTS (\#(Self.ownTables)) THEN RETURN; END IF;
             BEGIN
               PERFORM set_config('role', session_user, true);
@@ -107,19 +90,6 @@ enum OwnName {
         ["CREATE SCHEMA", "ALTER DOMAIN", "ALTER ROUTINE", "ALTER STATISTICS"]
         + Self.kinds.map { "ALTER " + $0.uppercased() }
 
-    private static let shareDefaults = """
-        DECLARE writer_id oid := to_regrole(quote_ident(session_user)); rule record;
-        BEGIN
-          \(RoleTakeover.copyDefaultRevocations)
-          IF EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclrole = writer_id AND grantee <> writer_id
-            AND (grantee <> 0 OR defaclnamespace <> 0 OR defaclobjtype NOT IN ('f', 'T')))
-          THEN
-            RAISE WARNING 'the default grants of role "%" do not apply to what it creates as \(Role.owner)', session_user
-              USING HINT = 'Repeat them without FOR ROLE. They then apply to what any writer creates.';
-          END IF;
-        END;
-        """
-
     /// Temporary objects, and those in a schema in which the common owner may not create, stay the writer's.
     /// A dump that gives the writer the schema of its name comes from a server where `"$user"` found that schema.
     private static let sharing = """
@@ -130,7 +100,6 @@ enum OwnName {
           BEGIN
             IF former IS NULL OR current_user <> current_setting('role') THEN RETURN; END IF;
             PERFORM set_config('\(Self.formerRole)', 'sharing', true);
-            IF \(Self.altersDefaults) THEN \(Self.shareDefaults) END IF;
             FOR item IN SELECT classid, objid, o.type, o.identity, c.schema_name
               FROM pg_event_trigger_ddl_commands() c, pg_identify_object(classid, objid, 0) o
               WHERE o.type = ANY (kinds) AND NOT in_extension ORDER BY array_position(kinds, o.type)

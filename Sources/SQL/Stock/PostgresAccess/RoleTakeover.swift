@@ -49,8 +49,8 @@ package enum RoleTakeover {
     }
 
     /// The common owner's defaults apply to what any writer creates. So it takes only what the role has revoked: the
-    /// role's grants would open the tables of other writers to strangers. It needs the variables `writer_id` and `rule`.
-    static let copyDefaultRevocations = """
+    /// role's grants would open the tables of other writers to strangers.
+    private static let copyDefaultRevocations = """
         FOR rule IN
           SELECT privilege_type, CASE defaclobjtype WHEN 'f' THEN 'FUNCTIONS' ELSE 'TYPES' END AS kind
           FROM pg_default_acl, LATERAL (SELECT privilege_type FROM aclexplode(acldefault(defaclobjtype, defaclrole)) WHERE grantee = 0
