@@ -76,11 +76,17 @@ final class Exchange {
         return try await self.parts.skipBody(limit: 0)
     }
 
+    /// Nothing is sent to the bucket for such a request, so a node that has not yet heard of a drop would say yes.
+    private var asksWhetherBucketExists: Bool {
+        guard self.request.key.isEmpty, let operation = try? Route.operation(of: self.request) else { return false }
+        return operation == .createBucket || operation == .headBucket
+    }
+
     private func carryOut() async throws {
         var buckets = try await self.server.buckets.known()
         self.request.locate(under: self.server.domain) { buckets.named($0) != nil }
         var found = try await self.bucket(self.request.bucket, of: buckets)
-        if found == nil {
+        if found == nil || self.asksWhetherBucketExists {
             buckets = try await self.server.buckets.current()
             self.request.locate(under: self.server.domain) { buckets.named($0) != nil }
             found = try await self.bucket(self.request.bucket, of: buckets)
