@@ -252,7 +252,7 @@ def test_a_constraint_can_be_dropped_by_the_name_that_postgres_gives_it(twins, s
         "CREATE SCHEMA shop",
         f"SET search_path = {schema}",
         "CREATE TABLE maker (id int PRIMARY KEY)",
-        f"""CREATE TABLE {table} (low int CHECK (high > 0), high int CHECK (low < high),
+        f"""CREATE TABLE {table} (low int CHECK (high > 0), CHECK ({column}_a > low), high int CHECK (low < high),
             {column}_a int REFERENCES maker CHECK ({column}_a > 0), {column}_b int REFERENCES maker)""",
         f"ALTER TABLE {table} ADD {column}_c int REFERENCES maker CHECK ({column}_c > low)",
     )

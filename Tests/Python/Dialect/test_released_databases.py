@@ -90,3 +90,20 @@ def test_definitions_survive_an_upgrade(tmp_path):
             subprocess.run([PROGRAMS / "psql", "-qX", "-v", "ON_ERROR_STOP=1", address], input=dump, check=True)
             for side in (embedded, Session(address)):
                 assert [side.attempt(["SELECT 1", probe]).code for probe, _ in PROBES] == [code for _, code in PROBES]
+
+
+@pytest.mark.long
+def test_unnamed_checks_keep_the_names_that_they_had(tmp_path):
+    names = "SELECT conname, conkey FROM pg_constraint WHERE contype = 'c' ORDER BY 1"
+    with Cluster(binary_of(os.environ.get("RELEASE_9", "66e21a5c")), tmp_path, PORT) as cluster:
+        cluster.founders = [1]
+        cluster.start(1)
+        cluster.ask("space", "create", "shop", "--kind", "database")
+        table = "CREATE TABLE price (list int, sale int CHECK (sale < list), cost int, CHECK (cost < sale))"
+        before = session(cluster, 1).run(table, names).rows
+        assert [name for name, _ in before] == ["price_check", "price_sale_check"]
+        cluster.stop(1)
+        cluster.binary = BINARY
+        cluster.start(1)
+        assert session(cluster, 1).run(names).rows == before
+        assert session(cluster, 1).run("ALTER TABLE price ADD note text", names).rows == before

@@ -24,6 +24,9 @@ package struct TableDefinition {
         /// One of the translator's own, which keep values to their column's type.
         var isTypeCheck: Bool { self.name?.hasPrefix("type ") ?? false }
 
+        /// Whether `listed` has it.
+        var isListed: Bool { self.kind == .foreignKey || self.kind == .check && !self.isTypeCheck }
+
         /// Of a table's constraint, those that stand in its first brackets.
         package var columns: [String] {
             guard self.kind != .check, let list = self.tokens.first(where: { $0.startsExactly(with: "(") }) else {
@@ -262,16 +265,16 @@ extension TableDefinition {
         var names: Set<String> = []
         func add(_ constraint: Constraint, _ column: String?) {
             var item: Listed
-            let generated: GeneratedName
             switch constraint.kind {
             case .check:
                 guard !constraint.isTypeCheck else { return }
                 let text = QualifiedName.spread(constraint.tokens.joined(separator: " "))
                 let mentioned = quotedNames(in: text)
                 let used = self.columns.map(\.name).filter { mentioned.contains($0) }
-                let columns = used.isEmpty ? column.map { [$0] } ?? [] : used
-                generated = GeneratedName(table: table, columns: columns.count == 1 ? columns : [], label: "check")
-                item = Listed(name: generated.text(), kind: .check, columns: columns, definition: unquoted(text))
+                let only = column ?? (used.count == 1 ? used[0] : nil)
+                item = Listed(
+                    name: ([table] + (only.map { [$0] } ?? []) + ["check"]).joined(separator: "_"), kind: .check,
+                    columns: used.isEmpty ? column.map { [$0] } ?? [] : used, definition: unquoted(text))
                 item.condition = constraint.tokens.dropFirst().first.map {
                     StoredExpression(Self.inner($0), as: .condition, of: table)
                 }
@@ -282,9 +285,8 @@ extension TableDefinition {
                 else { return }
                 let columns = column.map { [$0] } ?? constraint.columns
                 let hasList = place + 2 < tokens.count && tokens[place + 2].startsExactly(with: "(")
-                generated = GeneratedName(table: table, columns: columns, label: "fkey")
                 item = Listed(
-                    name: generated.text(), kind: .foreignKey, columns: columns,
+                    name: ([table] + columns + ["fkey"]).joined(separator: "_"), kind: .foreignKey, columns: columns,
                     target: Self.plain(tokens[place + 1]),
                     targetColumns: hasList ? Self.names(in: tokens[place + 2]) : [],
                     definition:
@@ -296,11 +298,12 @@ extension TableDefinition {
                 let isStored = storedNames.contains(name) || storedNames.contains(QualifiedName.plain(name))
                 return names.contains(name) || isStored && constraint.name == nil
             }
-            item.name = constraint.name ?? item.name
+            let stem = constraint.name ?? item.name
+            item.name = stem
             var number = 0
             while isTaken(item.name) {
                 number += 1
-                item.name = constraint.name.map { "\($0)\(number)" } ?? generated.text(number: number)
+                item.name = "\(stem)\(number)"
             }
             names.insert(item.name)
             result.append(item)
@@ -327,11 +330,8 @@ extension TableDefinition {
         // The order is that of `listed`.
         var index = -1
         func changed(_ constraint: Constraint) -> Constraint? {
-            let isListed =
-                constraint.kind == .foreignKey
-                || constraint.kind == .check && !constraint.isTypeCheck
-            if isListed { index += 1 }
-            return isListed && places.contains(index) ? body(constraint) : constraint
+            if constraint.isListed { index += 1 }
+            return constraint.isListed && places.contains(index) ? body(constraint) : constraint
         }
         for column in self.columns.indices {
             self.columns[column].constraints = self.columns[column].constraints.compactMap(changed)
@@ -347,13 +347,19 @@ extension TableDefinition {
     /// - Returns: whether any had no name.
     @discardableResult
     mutating func storeNames(of table: String) -> Bool {
-        var names = self.listed(of: table).map(\.name)[...]
+        self.setNames(self.listed(of: table).map { QualifiedName.plain($0.name) }, of: table)
+    }
+
+    /// - Parameter names: in the order of `listed`. A constraint that has a name keeps it.
+    /// - Returns: whether any had no name.
+    @discardableResult
+    mutating func setNames(_ names: [String?], of table: String) -> Bool {
+        var names = names[...]
         var hasChanged = false
         self.change(of: table, where: { _ in true }) { constraint in
             var named = constraint
-            let listedName = names.popFirst()
-            guard constraint.name == nil else { return constraint }
-            named.name = listedName.map(QualifiedName.plain)
+            guard let name = names.popFirst(), constraint.name == nil else { return constraint }
+            named.name = name
             hasChanged = true
             return named
         }

@@ -58,7 +58,7 @@ extension Translator {
             for command in commands where Pass(command) == pass { try self.alter(&alteration, table, command) }
             if pass == .types { for (column, type) in alteration.types { self.declare(column, as: type) } }
         }
-        alteration.definition.storeNames(of: name)
+        alteration.definition.nameNewConstraints(of: name)
         alteration.rewrite(from: relation)
         var result = Statement(
             action: .run(writes: true), sql: alteration.before + alteration.after, tag: tag, columns: [])

@@ -49,7 +49,12 @@ extension Translator {
         defer { self.scopes.removeLast() }
         var (indexes, sequences) = ([String](), [String]())
         var (parts, copiedConstraints) = ([String](), [String]())
-        for element in elements where element.kind != PG_QUERY__NODE__NODE_CONSTRAINT {
+        var columnsBefore: [Int] = []
+        for element in elements {
+            guard element.kind != PG_QUERY__NODE__NODE_CONSTRAINT else {
+                columnsBefore.append(parts.count)
+                continue
+            }
             guard element.kind == PG_QUERY__NODE__NODE_COLUMN_DEF else {
                 let copied = try self.parts(of: element.pointee.table_like_clause.pointee, for: name)
                 parts += copied.columns
@@ -70,20 +75,23 @@ extension Translator {
         guard !isTemporary || sequences.isEmpty else {
             throw LanguageError.unsupported("numbering a temporary table's column that is not its key")
         }
-        for constraint in constraints {
+        var columnsBeforeClauses: [Int] = []
+        for (constraint, before) in zip(constraints, columnsBefore) {
             if hasOwnKey, constraint.contype == PG_QUERY__CONSTR_TYPE__CONSTR_PRIMARY { continue }
             if Self.needsIndex(constraint) {
                 indexes.append(
                     self.index(for: constraint, strings(constraint.keys, constraint.n_keys), of: name))
             } else {
-                parts.append(try self.constraint(constraint, onTable: true))
+                let sql = try self.constraint(constraint, onTable: true)
+                parts.append(sql)
+                columnsBeforeClauses += TableDefinition.tableClauses(sql).map { _ in before }
             }
         }
         if statement.if_not_exists != 0, self.has(name, isTemporary: isTemporary) {
             return Statement(skipping: "CREATE TABLE")
         }
         if var definition = TableDefinition("CREATE TABLE t (\(parts.joined(separator: ", ")))"),
-            definition.storeNames(of: name)
+            definition.nameNewConstraints(of: name, columnsBefore: columnsBeforeClauses)
         {
             parts = definition.parts
         }
