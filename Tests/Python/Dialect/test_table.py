@@ -110,6 +110,10 @@ def test_operators_between_all_types(sample, names):
     assert not (failures := misjudged(sample, calls)), failures
 
 
+def test_a_json_path_is_unsupported_and_a_text_is_no_path(sample):
+    assert not (failures := misjudged(sample, ["c_jsonb @? '$.a'", "c_jsonb @? c_text"])), failures
+
+
 @pytest.mark.long
 def test_functions_with_one_argument_of_any_other_type(sample):
     dice = random.Random(1)

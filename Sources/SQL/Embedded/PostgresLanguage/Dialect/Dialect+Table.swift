@@ -192,7 +192,7 @@ extension Dialect {
 
     static let absentOperators = """
         ^@ ~<~ ~<=~ ~>~ ~>=~ @@: text, text
-        @@ @?: jsonb, text
+        @@ @?: jsonb, jsonpath
         +: time, date; date, timetz; timetz, date; timetz, interval; interval, timetz; time, timestamp; time, timestamptz
         + -: timestamp, time; timestamptz, time; inet, int8
         -: date, time; timetz, interval; timetz, time; interval, time; inet, inet

@@ -30,9 +30,11 @@ struct Signature {
         }
     }
 
-    /// PostgreSQL's pseudo-types, and `printed`.
+    /// PostgreSQL's pseudo-types, `printed` and `jsonpath`.
     enum Family: String {
         case any, anyelement, anynonarray, anyarray, anyenum, anycompatible, anycompatiblearray, printed
+        /// No value here has this type, so only an argument of unknown type matches it.
+        case jsonpath
 
         fileprivate func contains(_ type: DialectType) -> Bool {
             switch self {
@@ -41,6 +43,7 @@ struct Signature {
             case .anyarray, .anycompatiblearray: type.isArray
             case .anyenum: type == .scalar(.enumeration)
             case .printed: type != .scalar(.bool) && type != .scalar(.bytea)
+            case .jsonpath: false
             }
         }
     }
