@@ -94,6 +94,12 @@ def test_a_program_that_only_sets_its_role_goes_on_as_in_earlier_releases(wiki, 
     assert wiki.run("select tableowner from pg_tables where schemaname = 'wiki'") == ["cy"]
 
 
+def test_a_gift_of_a_table_does_not_count_for_a_schema_of_the_same_query(wiki, user):
+    migration = "create schema wiki; set role di; create table wiki.page (id serial); alter sequence wiki.page_id_seq owner to di"
+    wiki.run(migration, **user("di", "write"))
+    assert wiki.run("select tableowner from pg_tables where schemaname = 'wiki'") == ["di"]
+
+
 def test_no_other_name_is_accepted(wiki, user):
     ada, web = user("ada", "write"), user("web", "connect")
     with pytest.raises(errors.InsufficientPrivilege):

@@ -45,23 +45,26 @@ enum OwnName {
         """
 
     /// A trigger is not told what its command names, so this searches for a gift to the session's user: in the query's
-    /// text, and in the call stack, which has the statements that functions put together.
+    /// text, and in the call stack, which has the statements that functions put together. A new schema marks the
+    /// writer for good, so there only `AUTHORIZATION` counts.
     private static let returnWithoutGift = #"""
         IF tg_tag <> ALL ('{\#(Self.borrowingCommands.joined(separator: ","))}'::text[]) THEN RETURN; END IF;
-        gift := format($r$\m(authorization|owner\s+to)\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$,
-          regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
+        writer := format($r$\s+("%1$s"|%1$s(?![\w$])|session_user\M)$r$, regexp_replace(session_user, $r$\W$r$, $r$\\\&$r$, 'g'));
+        gift := $r$\m(authorization|owner\s+to)$r$ || writer;
         GET DIAGNOSTICS calls = PG_CONTEXT;
         IF split_part(current_setting('\#(Self.namesItself)', true), ' ', 1) IS DISTINCT FROM query THEN
           PERFORM set_config('\#(Self.namesItself)', query || ' ' || (current_query() ~* gift), false);
         END IF;
         IF current_setting('\#(Self.namesItself)') <> query || ' true' AND calls !~* gift THEN RETURN; END IF;
+        IF tg_tag = 'CREATE SCHEMA' AND current_query() || calls !~* ($r$\mauthorization$r$ || writer) THEN RETURN; END IF;
         """#
 
     /// Within a `SECURITY DEFINER` function the role cannot change, and PostgreSQL then judges the command as it is.
     private static let borrowing = #"""
         CREATE OR REPLACE FUNCTION pg_catalog.kintsugi_borrow_own_role() RETURNS event_trigger LANGUAGE plpgsql
           SET search_path = pg_catalog, pg_temp AS $f$
-          DECLARE query text := extract(epoch FROM statement_timestamp()); gift text; calls text; former text := current_user;
+          DECLARE query text := extract(epoch FROM statement_timestamp()); former text := current_user;
+            writer text; gift text; calls text;
           BEGIN
             IF session_user = '\#(Role.owner)' OR former NOT IN ('\#(Role.owner)', session_user) THEN RETURN; END IF;
             IF current_setting('role') <> former OR NOT pg_has_role(session_user, '\#(Role.owner)', 'MEMBER') THEN RETURN; END IF;
