@@ -74,15 +74,18 @@ def test_all_copies_follow_a_fork_in_a_record_that_crosses_segments(cluster, sho
 def test_a_standby_that_reads_a_torn_record_slowly_is_not_restarted(cluster, shop):
     a, b, c = shop.roles()
     servers = [shop.postmaster(node) for node in (b, c)]
-    # Of two standbys with equal WAL, the first is promoted.
-    with starved(replayer(shop.path(c))):
-        tear_record(cluster, shop, 24, 8192)
-        eventually("the failover", lambda: shop.info().get("leader") == b)
-        # A replay that does nothing is given up after 3 s.
-        time.sleep(8)
-    eventually("the dropped record", lambda: "dropping a torn" in cluster.log(c))
-    shop.run("insert into t values (1)", b)
-    cluster.start(a)
+    promotions = cluster.log(b).count("promoting PostgreSQL")
+    try:
+        with starved(replayer(shop.path(c))):
+            tear_record(cluster, shop, 24, 8192)
+            # Of two standbys with equal WAL, the first is promoted, whichever node wins the group's election.
+            eventually("the failover", lambda: cluster.log(b).count("promoting PostgreSQL") > promotions)
+            # A replay that does nothing is given up after 3 s.
+            time.sleep(8)
+        eventually("the dropped record", lambda: "dropping a torn" in cluster.log(c))
+        shop.run("insert into t values (1)", b)
+    finally:
+        cluster.start(a)
     shop.roles()
     assert [shop.postmaster(node) for node in (b, c)] == servers
 
