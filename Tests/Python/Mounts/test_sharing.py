@@ -589,14 +589,15 @@ def is_refused(file):
 
 @pytest.mark.long
 def test_a_refused_write_is_not_read_back(cluster):
-    with mounted(cluster, "frozen", NODES) as root:
+    with mounted(cluster, "frozen", NODES) as root, mounted(cluster, "awake", NODES) as other:
         (root / "phantom").write_text("old")
         pid = int(subprocess.check_output(["pgrep", "--full", f"mount data {root} "]).split()[-1])
         with (root / "phantom.lock").open("w") as lock, (root / "phantom").open("r+b", buffering=0) as file:
             fcntl.flock(lock, fcntl.LOCK_EX)
             os.kill(pid, signal.SIGSTOP)
-            # Until its lease has ended, and with it the lock.
-            time.sleep(38)
+            # The lock outlasts its lease until another mount takes it.
+            with (other / "phantom.lock").open() as rival:
+                fcntl.flock(rival, fcntl.LOCK_EX)
             os.kill(pid, signal.SIGCONT)
             eventually("the mount to find its lease ended", lambda: is_refused(lock))
             assert file.read() == b"old"
