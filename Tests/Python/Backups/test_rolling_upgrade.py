@@ -13,6 +13,8 @@ from harness.testing import BINARY, PORT, Command
 
 pytestmark = [pytest.mark.long, pytest.mark.skipif(os.geteuid() != 0, reason="mounts need root")]
 
+RELEASES = {"0.8.0": os.environ.get("RELEASE_8", "52979747"), "0.9.0": os.environ.get("RELEASE_9", "66e21a5c")}
+
 
 class Lines(Items):
     """Synced appends to one open file. Any error ends the load, and so fails the test."""
@@ -29,9 +31,10 @@ class Lines(Items):
 
 
 @pytest.mark.parametrize("strategy", ["consensus", "in-sync", "primary-backup"])
-def test_nothing_is_lost_and_each_step_can_be_restored(tmp_path, key, strategy):
+@pytest.mark.parametrize("release", RELEASES)
+def test_nothing_is_lost_and_each_step_can_be_restored(tmp_path, key, release, strategy):
     target = (tmp_path / "vault", *key)
-    with Cluster(binary_of(os.environ.get("RELEASE_8", "52979747")), tmp_path, PORT) as cluster:
+    with Cluster(binary_of(RELEASES[release]), tmp_path, PORT) as cluster:
         cluster.start(*NODES)
         ports = [cluster.port(node, "redis") for node in NODES]
         kintsugi = Command("--connect", ",".join(cluster.address(node, "redis") for node in NODES))
