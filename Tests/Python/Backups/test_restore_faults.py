@@ -155,7 +155,9 @@ def test_postgres_keeps_its_version_or_takes_a_newer_one(tmp_path):
         assert version() == old
 
         restart("--postgres-bin", newer)
-        [warning] = kintsugi("backup", "restore", tmp_path / "old", *WORDS)["warnings"]
+        warning, about_grants = kintsugi("backup", "restore", tmp_path / "old", *WORDS)["warnings"]
+        # The live space cannot start without its PostgreSQL.
+        assert "could not be compared" in about_grants
         assert version() > old and f"gets PostgreSQL {version()}" in warning
         assert space.read() == LIVE
         kintsugi("backup", "create", tmp_path / "new")
