@@ -16,3 +16,10 @@ package struct DeletionRefused: Error, CustomStringConvertible {
 
     package init(_ description: String) { self.description = description }
 }
+
+/// A backup was deleted after a reader had listed it, and before the reader's mark could keep it.
+package struct BackupDeleted: Error, CustomStringConvertible {
+    package var description: String
+
+    package init(_ backup: BackupName) { self.description = "backup \(backup.id) has just been deleted" }
+}

@@ -27,6 +27,7 @@ package struct ArchiveTest {
         self.target = target
     }
 
+    /// - Throws: `BackupDeleted` if a base was pruned since the archive was listed. That says nothing about the archive.
     package func run(scratch parent: String?, progress: @escaping BackupProgress) throws -> Outcome {
         var outcome = Outcome()
         let followed = self.archive.namedSpaces.filter(\.isFollowed)
@@ -54,6 +55,8 @@ package struct ArchiveTest {
                     outcome.ends += node.past.ends
                     outcome.compared += node.past.compared
                 }
+            } catch let deletion as BackupDeleted {
+                throw deletion
             } catch {
                 try progress("stopping", 0)
                 outcome.failures.append("\(error)")

@@ -6,6 +6,7 @@ import psycopg
 import pytest
 import redis
 from archiving import Keys, Objects, Rows, StockRows, archived, incidents, moment, opened, utc, write
+from scripted_s3 import scripted_s3
 
 from harness.nodes import HOST, eventually
 from harness.testing import PORT, Command, one_node, run
@@ -157,6 +158,23 @@ def test_old_batches_and_chunks_expire_and_the_rest_replays(kintsugi, target):
     assert "error" not in eventually("the schedule's test", lambda: kintsugi.status().get("last_verified"))
     kintsugi("backup", "restore", *target, "--space", "photos", "--as", "copy")
     assert Objects(kintsugi, "copy").read(REDIS) == {0}
+
+
+def test_a_base_that_is_pruned_as_the_test_begins_does_not_fail_it(kintsugi, key, monkeypatch):
+    pruned = []
+
+    def delay_first_mark(request):
+        if request.command == "PUT" and "/backups/reading." in request.path and not pruned:
+            pruned.append(request.path.split("/backups/reading.")[1].split(".")[0])
+            eventually("the pruning", lambda: not any(f"backups/{pruned[0]}" in name for name in list(s3.objects)))
+
+    with scripted_s3(monkeypatch) as s3:
+        kintsugi("backup", "schedule", "s3://vault", *key, "--continuous", "--every", "5s", "--keep", 2)
+        eventually("the schedule's own test", lambda: kintsugi.status().get("last_verified"))
+        s3.script = delay_first_mark
+        kintsugi("backup", "verify", "s3://vault", *key, "--replay")
+        assert pruned
+        kintsugi("backup", "unschedule")
 
 
 @pytest.mark.long

@@ -28,9 +28,7 @@ extension BackupTarget {
             thread.join()
         }
         let listed = try self.open().backups()
-        if let gone = backups.first(where: { !listed.contains($0) }) {
-            throw BackupError("backup \(gone.id) has just been deleted")
-        }
+        if let gone = backups.first(where: { !listed.contains($0) }) { throw BackupDeleted(gone) }
         return try body()
     }
 

@@ -38,15 +38,7 @@ extension BackupCommand {
             let began = monotonicNow()
             let started = secondsSince1970()
             let source = try self.forSchedule == nil ? self.location.target() : Self.scheduledTarget()
-            let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
-            let own = self.id == nil && self.forSchedule == nil ? self.target.ownHistory : nil
-            let wanted = self.forSchedule ?? archives.first { $0.name == own }.map { "\($0.name)" }
-            guard let archive = archives.first(where: { [nil, "\($0.name)", $0.name.series].contains(wanted) }) else {
-                throw ReplayPlan.noArchive
-            }
-            let outcome = try withInterruptibleProgress {
-                try ArchiveTest(archive, in: source).run(scratch: self.scratch.scratch, progress: $0)
-            }
+            let outcome = try self.testArchive(in: source)
             let replayed = Replayed(
                 spaces: outcome.ends.map(SpaceMoment.init), checkpoints: outcome.compared,
                 seconds: Double((monotonicNow() - began) / 100_000_000) / 10)
@@ -59,6 +51,23 @@ extension BackupCommand {
                 self.target.json
                     ? encoded(replayed)
                     : "\(replayed.checkpoints) checkpoints match the replicas', in \(replayed.seconds) s")
+        }
+
+        /// Begins again if the schedule prunes a base that the test was about to read.
+        private func testArchive(in source: BackupTarget, attempts: Int = 3) throws -> ArchiveTest.Outcome {
+            let archives = try StoredArchive.all(in: source.open(), upTo: self.id)
+            let own = self.id == nil && self.forSchedule == nil ? self.target.ownHistory : nil
+            let wanted = self.forSchedule ?? archives.first { $0.name == own }.map { "\($0.name)" }
+            guard let archive = archives.first(where: { [nil, "\($0.name)", $0.name.series].contains(wanted) }) else {
+                throw ReplayPlan.noArchive
+            }
+            do {
+                return try withInterruptibleProgress {
+                    try ArchiveTest(archive, in: source).run(scratch: self.scratch.scratch, progress: $0)
+                }
+            } catch is BackupDeleted where attempts > 1 {
+                return try self.testArchive(in: source, attempts: attempts - 1)
+            }
         }
 
         /// Only a failure, or a test of all that the schedule stores, counts. The verdict on the backups does not depend on the
