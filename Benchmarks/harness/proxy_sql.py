@@ -58,12 +58,13 @@ def await_states(proxy: Proxy, count: int) -> None:
     eventually(f"{count} known states", lambda: proxy.metric("sql_resumable_sessions") == count)
 
 
-def await_links(proxy: Proxy, cluster: Cluster, node: int) -> None:
-    """Until all of the proxy's SQL sessions are at that node."""
+def are_links_at(cluster: Cluster, node: int) -> bool:
+    """Whether the proxy has SQL sessions at that node, and at no other."""
     ports = {cluster.port(each, "postgres") for each in cluster.founders}
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    linked = {int(remote.split(":")[1], 16) for _, _, remote, state, *_ in rows if state == ESTABLISHED}
+    return linked & ports == {cluster.port(node, "postgres")}
 
-    def linked() -> set[int]:
-        rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
-        return {int(remote.split(":")[1], 16) for _, _, remote, state, *_ in rows if state == ESTABLISHED} & ports
 
-    eventually(f"the sessions to be at node {node}", lambda: linked() == {cluster.port(node, "postgres")})
+def await_links(proxy: Proxy, cluster: Cluster, node: int) -> None:
+    eventually(f"the sessions to be at node {node}", lambda: are_links_at(cluster, node))

@@ -12,7 +12,7 @@ import psycopg
 import pytest
 
 from harness.nodes import HOST, NODES, TIMEOUT, eventually
-from harness.proxy_sql import KINDS, Database, await_links, await_states
+from harness.proxy_sql import KINDS, Database, are_links_at, await_links, await_states
 from harness.testing import PASSWORD, ROOT
 
 BOUND = [
@@ -212,7 +212,13 @@ def test_crashes_lose_and_double_no_acknowledged_write(cluster, proxy, database)
 def test_a_crash_closes_sessions_that_may_have_lost_something(
     cluster, proxy, create, kind, options, own_sql, others_sql
 ):
+    def opens_at_leader():
+        with contextlib.closing(database.connect(proxy)):
+            return are_links_at(cluster, database.leader())
+
     database = create(kind, *options)
+    # A session that may not move stays where it began, and the proxy takes a moment to hear of a new space.
+    eventually("the proxy to know the leader", opens_at_leader)
     with sessions_at_leader(proxy, database, 1) as (leader, (session,)):
         session.execute(own_sql or "select 1")
         # It is asked before this one, whose database allows a crash.
