@@ -31,18 +31,15 @@ private struct Comparison {
     /// The differences that docs/internals/edge-cases.md lists. Random requests come upon them about once in 100,000.
     private static func isDocumented(_ name: String, _ reference: Reply, _ ours: Reply) -> Bool {
         switch (name, reference, ours) {
-        case ("zunion", .array(let reference), .array(let ours)), ("zinter", .array(let reference), .array(let ours)):
-            reference.elementsEqual(ours) { $0 == $1 || self.isDocumented(name, $0, $1) }
-        case ("zunion", _, _), ("zinter", _, _):
-            [Reply.bulk, Reply.simple].contains { reference == $0(Array("-0".utf8)) && ours == $0(Array("0".utf8)) }
         case ("lcs", _, .error(let text)), ("xautoclaim", .error(let text), _):
             text.starts(with: "ERR Insufficient memory".utf8)
         default: false
         }
     }
 
-    /// Also documented: ZSCAN gives it in two notations.
-    private static func isSameLongScore(_ reference: [UInt8], _ ours: [UInt8]) -> Bool {
+    /// Also documented: ZSCAN gives a long score in two notations.
+    private static func isSameScannedScore(_ reference: [UInt8], _ ours: [UInt8]) -> Bool {
+        if MinusZeroScores.areSameScore(reference, ours) { return true }
         guard let score = Int64(String(decoding: reference, as: UTF8.self)).map({ Double($0) }) else { return false }
         return abs(score) >= 1e17 && Double(String(decoding: ours, as: UTF8.self)) == score
     }
@@ -56,6 +53,7 @@ private struct Comparison {
     ) -> Bool {
         if reference == ours, name != "exec" { return true }
         if self.isDocumented(name, reference, ours) { return true }
+        if MinusZeroScores.explain(request, reference, ours) { return true }
         let second = request.count > 1 ? String(decoding: request[1], as: UTF8.self).lowercased() : ""
         switch (name, reference, ours) {
         case ("exec", .array(let reference), .array(let ours)):
@@ -88,7 +86,7 @@ private struct Comparison {
             return name == "sscan"
                 ? self.sorted(reference[1].elements) == self.sorted(ours[1].elements)
                 : self.sortedPairs(reference[1].elements).elementsEqual(self.sortedPairs(ours[1].elements)) {
-                    $0 == $1 || name == "zscan" && $0[0] == $1[0] && self.isSameLongScore($0[1], $1[1])
+                    $0 == $1 || name == "zscan" && $0[0] == $1[0] && self.isSameScannedScore($0[1], $1[1])
                 }
         // So are the places where a walk over it stops. What a walk gives as a whole is compared after each chunk.
         case ("scan", .array(let reference), .array(let ours)):
