@@ -43,6 +43,15 @@ LONG_SECONDS = (OUTAGE_SECONDS + RECOVERY_SECONDS + 10, OUTAGE_SECONDS + RECOVER
 STAGGER_SECONDS = (2, 3)
 
 
+def has_rewound_for(seconds: float) -> bool:
+    """Whether one pg_rewind has run for so long. It copies all WAL, and `status` does not show its progress.
+
+    A node ends a pg_rewind that is silent, and the soak's PID namespace has no other cluster.
+    """
+    command = ["pgrep", "--exact", "--older", str(round(seconds)), "pg_rewind"]
+    return subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode == 0
+
+
 class Rounds:
     def __init__(
         self, cluster: RoutedCluster, writers: Sequence[Writer], watch: Watch, options: argparse.Namespace
@@ -315,7 +324,8 @@ class Rounds:
         if any("kintsugi quarantine list" in sample.status for sample in self._watch.samples[-1:]):
             self._audit.empty_quarantine()
         # Even an empty PostgreSQL takes over ten minutes to clone through the narrowest link, beside the clients.
-        if is_copying_steadily(self._watch.samples, self._options.patience / 2):
+        seconds = self._options.patience / 2
+        if is_copying_steadily(self._watch.samples, seconds) or has_rewound_for(seconds):
             widen_links()
         self._watch.hurry()
         lines = [line for sample in self._watch.samples[-1:] for line in sample.status.splitlines()]
