@@ -24,6 +24,10 @@ def cluster(tmp_path):
         yield cluster
 
 
+def first_of_a_node(cluster, field):
+    return next((item for node in cluster.ask("status")["nodes"] for item in node.get(field, [])), None)
+
+
 def leave_little_memory(pid):
     with open(f"/proc/{pid}/status") as status:
         used = int(re.search(r"VmData:\s*(\d+) kB", status.read())[1]) << 10
@@ -58,6 +62,7 @@ def test_a_node_that_runs_out_of_memory_bans_a_read_only_for_itself(cluster):
         return number if f"kintsugi unban {number}" in cluster.say("status") else None
 
     incident = cluster.until("the advice", advised_incident)
+    golden.expect("status (a ban)", cluster.until("the ban's status", lambda: first_of_a_node(cluster, "bans")))
     [ban] = golden.expect("unban", cluster.ask("unban", incident))["lifted"]
     assert ban["node"] == 3
     cluster.until("the read", lambda: error_of_read(3) is None)
@@ -73,6 +78,7 @@ def halt_for_memory(cluster):
     cluster.until("every replica to halt", lambda: "halted on nodes 1, 2 and 3" in cluster.say("status"))
     status = cluster.say("status")
     assert "memory has run out" in status
+    golden.expect("status (a halt)", cluster.until("the halt's status", lambda: first_of_a_node(cluster, "halted")))
     assert status.index("kintsugi space retry shop") < status.index("kintsugi space skip shop --accept-loss")
     return space
 

@@ -12,6 +12,7 @@ import pytest
 from dialect.definitions import PROBES, SCHEMA
 from psycopg.conninfo import conninfo_to_dict
 
+from harness import golden
 from harness.nodes import ENVIRONMENT, HOST, NODES, TIMEOUT, eventually
 from harness.plain_postgres import PROGRAMS
 from harness.sickness import stopped
@@ -95,11 +96,11 @@ def test_it_keeps_the_name_the_rights_and_the_old_space(old, user):
     before = connect(old, node=2, **writer)
     before.execute("INSERT INTO note (number) VALUES (1), (2); DELETE FROM note WHERE number = 2")
 
-    assert old.ask(*CONVERT, "--dry-run")["tables"] == 3
+    assert golden.expect("space convert (dry run)", old.ask(*CONVERT, "--dry-run"))["tables"] == 3
     assert list(spaces(old)) == ["old"]
     before.execute("UPDATE note SET number = 3")
 
-    assert old.ask(*CONVERT)["kept_as"] == "old.embedded"
+    assert golden.expect("space convert", old.ask(*CONVERT))["kept_as"] == "old.embedded"
     assert {name: space["kind"] for name, space in spaces(old).items()} == {
         "old": "postgres",
         "old.embedded": "database",

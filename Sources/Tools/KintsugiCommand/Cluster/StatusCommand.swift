@@ -34,6 +34,8 @@ struct StatusCommand: ParsableCommand {
             var groups: [NodeStatus.Group]
             var chunks: NodeStatus.Chunks?
             var catch_up: NodeStatus.CatchUp?
+            var halted: [HaltedCommand]?
+            var bans: [BanInfo]?
         }
         var health: Verdict.Level?
         var reason: String?
@@ -48,7 +50,7 @@ struct StatusCommand: ParsableCommand {
             self.nodes = statuses.map {
                 Node(
                     id: $0.id, state: $0.state, groups: $0.groups, chunks: $0.chunks,
-                    catch_up: .init(of: $0.id, by: statuses))
+                    catch_up: .init(of: $0.id, by: statuses), halted: $0.halted, bans: $0.bans)
             }
             self.without_leader = statuses.withoutLeader
             self.unserved = statuses.unserved
