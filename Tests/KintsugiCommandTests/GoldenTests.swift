@@ -6,7 +6,7 @@ import Testing
 @Suite(.serialized)
 struct GoldenTests {
     /// Each has the files `commands-RELEASE.txt` and `json-RELEASE.txt`, which never change.
-    private static let releases = ["b23c1a7", "5138d96", "41717ba", "0.8.0", "0.9.0"]
+    private static let releases = ["b23c1a7", "5138d96", "41717ba", "0.8.0", "0.9.0", "0.10.0"]
 
     @Test(arguments: releases)
     func everyCommandAndFlagOfAReleaseIsStillThere(release: String) throws {

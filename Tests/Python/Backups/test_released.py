@@ -13,7 +13,7 @@ from harness.nodes import eventually
 from harness.testing import PORT, one_node
 
 FIXTURES = Path(__file__).parents[2] / "Fixtures/backups"
-RELEASES = ["41717ba", "0.8.0", "0.9.0"]
+RELEASES = ["41717ba", "0.8.0", "0.9.0", "0.10.0"]
 ARCHIVED = {"carts": archiving.Keys, "notes": archiving.Rows, "photos": archiving.Objects}
 
 
@@ -67,7 +67,7 @@ def record_archive(name, folder, key):
         archive.add(folder / "target", ".")
 
 
-@pytest.mark.parametrize("name", ["archive-8", "archive-0.8.0", "archive-0.9.0"])
+@pytest.mark.parametrize("name", ["archive-8", "archive-0.8.0", "archive-0.9.0", "archive-0.10.0"])
 def test_an_archive_of_a_release_replays(name, tmp_path, key):
     if os.environ.get("RECORD_RELEASE") == name:
         record_archive(name, tmp_path, key)
