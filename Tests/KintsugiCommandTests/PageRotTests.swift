@@ -1,3 +1,4 @@
+import AdminAPI
 import Foundation
 import Glibc
 import Testing
@@ -15,12 +16,10 @@ struct PageRotTests {
             self.cluster = try TestCluster(
                 environment: RotTests.environment.merging(["KINTSUGI_CHECKPOINT_SECONDS": "2"]) { $1 })
             #expect(try self.kintsugi("space", "create", "shop", "--kind", "database").code == 0)
-            let tables = """
-                CREATE TABLE other (text text);
-                CREATE TABLE t AS SELECT n, repeat('x', 3000) AS text FROM generate_series(1, 1000) n
-                """
-            #expect(try self.sql(tables, at: 1) == "")
-            for node in 1...3 { try self.awaitCheckpoints(1, at: node) }
+            let table = "CREATE TABLE t AS SELECT n, repeat('x', 3000) AS text FROM generate_series(1, 1000) n"
+            #expect(try self.sql(table, at: 1) == "")
+            // The first checkpoint can fall between the entries of so large a transaction, and then has no pages.
+            try self.checkpoint("CREATE TABLE other (text text)", at: [1, 2, 3])
         }
 
         func kintsugi(_ words: String...) throws -> Outcome {
@@ -39,8 +38,18 @@ struct PageRotTests {
             ).count - 1
         }
 
-        func awaitCheckpoints(_ count: Int, at node: Int) throws {
-            try until("a checkpoint") { try self.count("checkpoint done group=2", at: node) >= count }
+        /// Runs the statement, and waits for a checkpoint that has at least all that was committed before it.
+        func checkpoint(_ statement: String, at nodes: [Int]) throws {
+            let replicas = try self.cluster.statuses().flatMap(\.groups).filter { $0.group == "shop" }
+            let committed = try #require(replicas.map(\.commit).max())
+            #expect(try self.sql(statement, at: 1) == "")
+            for node in nodes { try until("a checkpoint") { try self.lastCheckpoint(at: node) > committed } }
+        }
+
+        private func lastCheckpoint(at node: Int) throws -> UInt64 {
+            let lines = try self.cluster.log(of: node).split(separator: "\n")
+            let words = lines.last { $0.contains("checkpoint done group=2") }?.split(separator: " ") ?? []
+            return words.first { $0.hasPrefix("index=") }.flatMap { UInt64($0.dropFirst("index=".count)) } ?? 0
         }
 
         func heap(_ node: Int) throws -> String {
@@ -49,7 +58,7 @@ struct PageRotTests {
                 FileManager.default.contentsOfDirectory(atPath: directory).first { $0.hasSuffix(".pages") })
         }
 
-        /// The first checkpoint has written them in their order.
+        /// The first checkpoint with pages has written them in their order.
         func rot(page: Int, at node: Int) throws { try RotTests.flip(self.heap(node), at: page * 4096 + 2000) }
     }
 
@@ -85,10 +94,8 @@ struct PageRotTests {
     func atAMajority() throws {
         let shop = try Shop()
         try shop.cluster.kill(2)
-        for round in 2...4 {
-            #expect(
-                try shop.sql("INSERT INTO other SELECT repeat('y', 3000) FROM generate_series(1, 500)", at: 1) == "")
-            for node in [1, 3] { try shop.awaitCheckpoints(round, at: node) }
+        for _ in 1...3 {
+            try shop.checkpoint("INSERT INTO other SELECT repeat('y', 3000) FROM generate_series(1, 500)", at: [1, 3])
         }
         for node in [1, 3] { try shop.rot(page: 500, at: node) }
         for node in [1, 3] { #expect(try shop.sql(Shop.sum, at: node).contains("bad on this node's disk")) }
