@@ -35,7 +35,7 @@ extension ReplayPlan {
     private mutating func stopAtCommonPosition(_ at: Int) -> Bool {
         let chain = self.parts[at].chain
         guard let common = chain.common else { return false }
-        guard common.index < chain.tip.index else { return true }
+        guard common.index < self.archive.lastPosition(of: chain) else { return true }
         guard chain.until.nanoseconds <= common.until.nanoseconds &+ Self.maxSetback else { return false }
         // A copy of PostgreSQL's files needs all WAL that was written while it was taken.
         let hasBase = self.restart(at) { start in

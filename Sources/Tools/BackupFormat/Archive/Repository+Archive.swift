@@ -59,26 +59,26 @@ extension Repository {
         }
     }
 
-    /// The index that has come furthest, and the number of the newest batch. Nil if there is no batch from `first` on.
-    ///
-    /// The damage is to a batch after that index.
-    package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws
-        -> (index: ArchiveIndex, batch: UInt64, damage: BackupError?)?
-    {
+    /// Nil if there is no batch from `first` on.
+    package func end(of archive: HistoryName, from first: UInt64, through last: UInt64 = .max) throws -> ArchiveEnd? {
         let margin = 2 * Uploader.indexDistance
         let names = try self.batches(of: archive, from: first - min(first, margin)).filter { $0.number <= last }
         guard let latest = names.last, latest.number >= first else { return nil }
         let contested = Uploader.firstContested(among: names.map(\.number)) ?? .max
         var indexes: [ArchiveIndex] = []
+        var reach: [StreamID: UInt64] = [:]
         var damage: BackupError?
         for name in names.reversed().prefix(Int(8 * margin)) where indexes.isEmpty || name.number >= contested {
             do {
-                if let index = try self.batch(name).index { indexes.insert(index, at: 0) }
+                let batch = try self.batch(name)
+                if let index = batch.index { indexes.insert(index, at: 0) }
+                reach.merge(batch.stretches.map { ($0.stream, $0.to.index) }, uniquingKeysWith: max)
             } catch let error as BackupError where error.isDamage {
                 if indexes.isEmpty { damage = error }
             }
         }
-        return (Uploader.furthest(of: indexes) ?? ArchiveIndex(), latest.number, damage)
+        let index = Uploader.furthest(of: indexes) ?? ArchiveIndex()
+        return ArchiveEnd(index: index, batch: latest.number, damage: damage, reach: reach)
     }
 
     // MARK: Damage

@@ -38,6 +38,7 @@ package struct StoredArchive {
     package let spaces: [SpacePeriods]
     /// Says so if its last batches are corrupt. No index tells what they held.
     package let lostEnd: String?
+    private let reach: [StreamID: UInt64]
 
     /// - Parameters:
     ///   - backups: of one archive.
@@ -53,6 +54,7 @@ package struct StoredArchive {
         self.founding = try Founding(encoded: latest.bases.founding)
         self.lastBatch = end?.batch ?? 0
         self.lostEnd = end?.damage.map { "\($0), so the archive may lack its last changes" }
+        self.reach = end?.reach ?? [:]
         self.spaces = SpacePeriods.all(in: end?.index ?? ArchiveIndex(), bases: backups.flatMap(\.parts).map(\.base))
     }
 
@@ -129,6 +131,9 @@ package struct StoredArchive {
         let needed = self.spaces.filter { names.isEmpty || $0.parent == .system || names.contains($0.name) }
         return needed.contains { $0.isApproaching(moment, within: .milliseconds(ArchiveStatus.maxLagMilliseconds)) }
     }
+
+    /// Where a replay of an open chain ends if nothing stops it. That includes the batches after the last index.
+    func lastPosition(of chain: Chain) -> UInt64 { max(chain.tip.index, self.reach[chain.source.stream] ?? 0) }
 
     /// Oldest first.
     package func bases(of chain: Chain) -> [(backup: BaseBackup, part: BaseBackup.Part)] {
