@@ -1,4 +1,3 @@
-import Cache
 import Glibc
 import Logging
 import NIOCore
@@ -6,6 +5,7 @@ import NIOPosix
 import NodeCore
 import Replication
 
+@testable import Cache
 @testable import RedisServer
 
 /// A node in little: one cache, every command applied as it comes. What a cluster adds, time between asking and
@@ -55,6 +55,8 @@ final class DirectBackend: RedisBackend {
     private static func makeMachine() -> CacheMachine {
         let machine = CacheMachine(shardCount: 1 << 12, hashKey: HashKey(low: 1, high: 2))
         machine.notifies = true
+        // A node's first entry sets this. Without it, a removal can abort a transaction that watches an absent key.
+        machine.hasVersion7State = true
         return machine
     }
 
