@@ -21,14 +21,35 @@ import Testing
             let included = (1...2).filter { part.includes($0, at: site.now) }
             #expect(included == Array(1...kept), "\(name)")
         }
-        let warning = "leaves out the last changes of 'cache0', 'cache1':"
+        let warning = "leave out the last changes of 'cache0', 'cache1':"
         #expect(plan.caveats.map { $0.contains(warning) } == (kept == 2 ? [] : [true]))
+    }
+
+    @Test(arguments: [2, 3]) func aCacheThatAwaitsABaseAfterAGapIsNamed(caches: Int) throws {
+        var site = try ArchivedCaches(count: caches)
+        site.write(to: [0, 1], endsAtAMoment: true)
+        site.breakChain(of: 1)
+        site.write(to: [0, 1], endsAtAMoment: true)
+        try site.storeBatch(isAwaited: true)
+        #expect(try site.planOfOneMoment().caveats == [Manifest.caveat(ofAnotherMoment: ["cache1"])])
+    }
+
+    @Test func aMissingBatchAfterTheLastIndexIsReported() throws {
+        var site = try ArchivedCaches(count: 70)
+        for _ in 2...4 {
+            site.write(to: [0, 1], endsAtAMoment: true)
+            try site.storeBatch(isAwaited: false)
+        }
+        #expect(try site.planOfOneMoment().archive.lostEnd == nil)
+        try site.loseBatch(3)
+        #expect(try site.planOfOneMoment().caveats.first?.hasPrefix("batch 3 is missing") == true)
     }
 }
 
 /// An uploader and its target. The archive begins with a base of the empty caches.
 private struct ArchivedCaches {
-    private let repository = Repository(Store(), seal: Seal(key: nil))
+    private let store = Store()
+    private let repository: Repository
     private let history = HistoryName(ofCluster: "cluster", BackupStatus())
     private let caches: [Source]
     private var uploader = Uploader(continuing: ArchiveIndex(), nextNumber: 1)
@@ -36,6 +57,7 @@ private struct ArchivedCaches {
     private(set) var now = WallTime(nanoseconds: .seconds(1000))
 
     init(count: Int) throws {
+        self.repository = Repository(self.store, seal: Seal(key: nil))
         self.caches = (0..<count).map { number in
             let group = GroupID(rawValue: UInt64(number + 4) << 32)
             return Source(StreamID(group), of: group, named: "cache\(number)", kind: .cache, parts: 1)
@@ -76,6 +98,15 @@ private struct ArchivedCaches {
         let batch = try #require(self.uploader.batch(at: self.now, isAwaited: isAwaited))
         try self.repository.store(batch, in: self.history, nonce: 1)
         self.uploader.stored(batch, at: self.now)
+    }
+
+    mutating func breakChain(of number: Int) {
+        self.uploader.noteLacking(self.caches[number].stream, isCertain: true, at: self.now)
+    }
+
+    func loseBatch(_ number: UInt64) throws {
+        let name = try #require(self.repository.batches(of: self.history, from: number).first)
+        self.store.delete("\(name)", in: .log)
     }
 
     func planOfOneMoment() throws -> ReplayPlan {

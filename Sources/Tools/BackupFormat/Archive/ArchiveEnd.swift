@@ -6,7 +6,7 @@ package struct ArchiveEnd {
     package let index: ArchiveIndex
     /// The number of the newest batch.
     package let batch: UInt64
-    /// To a batch after that index.
+    /// A batch after that index is corrupt or missing.
     package let damage: BackupError?
     /// How far those batches take each stream that has changes in them. With many streams only some batches have an
     /// index, so this can be beyond the tip of the stream's chain.

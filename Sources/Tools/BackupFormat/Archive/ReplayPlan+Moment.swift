@@ -8,17 +8,20 @@ extension ReplayPlan {
     /// Stops the streams that would each run to their own end at the last moment that the archive has of them all. The caveats
     /// say what that leaves out, and which spaces have no part in that moment.
     package mutating func endAtOneMoment() {
+        guard self.isOfTheEnd else { return }
         let open = self.parts.indices.filter {
             self.parts[$0].limit == nil && self.parts[$0].chain.source.hasClientData
         }
-        guard open.count > 1 else { return }
-        var apart: Set<String> = []
-        for at in open where !self.stopAtCommonPosition(at) { apart.insert(self.parts[at].chain.source.space) }
+        // A space that has a gap, was dropped or is no longer archived ends before the others.
+        var apart = Set(self.spaces.count > 1 ? self.spaces.filter { !$0.isCurrent }.map(\.name) : [])
+        for at in open where open.count > 1 && !self.stopAtCommonPosition(at) {
+            apart.insert(self.parts[at].chain.source.space)
+        }
         let shortened = Set(open.filter { self.parts[$0].stop != nil }.map { self.parts[$0].chain.source.space })
         if !apart.isEmpty { self.caveats.append(Manifest.caveat(ofAnotherMoment: apart.sorted())) }
         guard !shortened.isEmpty, let base = self.archive.backups.last?.name.id else { return }
         self.caveats.append(
-            "to end at one moment, this leaves out the last changes of \(Manifest.quoted(shortened.sorted())): "
+            "to end at one moment, this may leave out the last changes of \(Manifest.quoted(shortened.sorted())): "
                 + "--id \(base) --at latest restores them")
     }
 

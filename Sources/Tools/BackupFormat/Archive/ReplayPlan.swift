@@ -35,6 +35,8 @@ package struct ReplayPlan {
     package private(set) var spaces: [SpacePeriods]
     /// The spaces were not chosen by name.
     package let isWhole: Bool
+    /// No moment was asked for, so each space runs as far as the archive has it.
+    let isOfTheEnd: Bool
 
     /// Of a bucket, only the objects whose keys begin so are wanted.
     package var prefix: [UInt8] = []
@@ -99,6 +101,7 @@ package struct ReplayPlan {
         self.archive = archive
         self.spaces = spaces
         self.isWhole = isWhole
+        self.isOfTheEnd = moment == nil
         if moment == nil, let loss = archive.lostEnd { self.caveats = [loss] }
         // A dropped space needs a catalog that still has it.
         let catalogLimit = (spaces.filter(\.isDropped) + [catalog]).compactMap(limit).min()

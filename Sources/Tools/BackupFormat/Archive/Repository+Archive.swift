@@ -68,7 +68,12 @@ extension Repository {
         var indexes: [ArchiveIndex] = []
         var reach: [StreamID: UInt64] = [:]
         var damage: BackupError?
+        var later = latest.number
         for name in names.reversed().prefix(Int(8 * margin)) where indexes.isEmpty || name.number >= contested {
+            if indexes.isEmpty, later - name.number > 1, try self.lacks(name.number + 1, of: archive) {
+                damage = BackupError("batch \(name.number + 1) is missing", isDamage: true)
+            }
+            later = name.number
             do {
                 let batch = try self.batch(name)
                 if let index = batch.index { indexes.insert(index, at: 0) }
@@ -79,6 +84,11 @@ extension Repository {
         }
         let index = Uploader.furthest(of: indexes) ?? ArchiveIndex()
         return ArchiveEnd(index: index, batch: latest.number, damage: damage, reach: reach)
+    }
+
+    /// Lists again, because a listing can miss a batch that is stored meanwhile, and yet have the next.
+    private func lacks(_ number: UInt64, of archive: HistoryName) throws -> Bool {
+        try self.batches(of: archive, from: number).first?.number != number
     }
 
     // MARK: Damage

@@ -36,7 +36,7 @@ package struct StoredArchive {
     package let lastBatch: UInt64
     /// With the catalog's.
     package let spaces: [SpacePeriods]
-    /// Says so if its last batches are corrupt. No index tells what they held.
+    /// Says so if its last batches are corrupt or missing. No index tells what they held.
     package let lostEnd: String?
     private let reach: [StreamID: UInt64]
 
