@@ -51,6 +51,21 @@ import Testing
         #expect(other.tailsJSON().contains("\"id\":\"q-1\",\"space\":\"clicks\",\"incident\":null,\"writes\":39"))
     }
 
+    /// The third primary begins where the second did, or after an entry of the second's term.
+    @Test(arguments: [(UInt16(10), 100, true), (10, 101, false), (9, 100, false)] as [(UInt16, LogIndex, Bool)])
+    func aLossGetsTheFilesOfATermThatCameToNothing(version: UInt16, after: LogIndex, isInherited: Bool) throws {
+        let (machine, group, first) = try self.afterALoss { self.apply(.raise(to: version), to: $0) }
+        let file = TailLedger.File(node: NodeID(1), name: "x.tail", writes: 0, bytes: 2100, origins: [])
+        self.apply(.tail(.kept(file, group, first: 101, term: first)), to: machine)
+        let end = GroupRecord.LogEnd(index: after, term: after == 100 ? first : machine.records[group]!.term)
+        for change in [GroupRecord.Change.vacate, .succeed(primary(3), end, lost: [], isBlind: true)] {
+            self.apply(.changeGroups([.init(group, madeOf: machine.records[group]!.version, change)]), to: machine)
+        }
+        self.apply(.tail(.lost(group, machine.records[group]!.term, NodeID(3), writes: 2)), to: machine)
+        #expect(machine.tails.listed.map(\.files) == [isInherited ? [file] : []])
+        #expect(machine.tails.items.flatMap(\.files) == [file])
+    }
+
     @Test func aLowerLagHidesNoLoss() throws {
         let (machine, group, first) = try self.afterALoss { machine in
             self.apply(.raise(to: Feature.ledgerFacts.version), to: machine)

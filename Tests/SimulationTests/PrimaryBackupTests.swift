@@ -26,6 +26,12 @@ import Testing
         #expect(min(sum.cut, sum.lost) > sweep.share(of: 10), "the faults are there: \(sum)")
     }
 
+    /// The first successor loses power before its first entry, after a node has filed its tail under that term.
+    @Test func aLossIsShownAlthoughTheFirstSuccessorCameToNothing() throws {
+        let token = "1799477786031+strategy=primary-backup+reads=lease+ticks=94+workload=files+keep=0,3,4,5,6,7"
+        _ = try World.run(SimulationOptions(token: token))
+    }
+
     /// 1. A backup's write is in the primary's log alone, unanswered. The backup is asked to stop, and the primary dies.
     /// 2. The write goes through the next primary, and is answered.
     /// 3. If the backup stopped now, the former primary's copy of the write would be listed as lost.

@@ -211,6 +211,7 @@ package final class CatalogMachine: StateMachine, DigestedState {
         case .lost(let group, let term, let node, let writes):
             let beginning = self.records[group]?.history.beginnings.first { $0.term == term }
             if let beginning { self.tails.lose(writes, node, group, beginning) }
+            if self.version >= Feature.inheritedTails.version { self.tails.inheritFiles(for: group, term) }
             self.countLosses(in: group)
             isDone = beginning != nil
         case .settled(let group, let member):

@@ -179,6 +179,25 @@ package struct TailLedger: Equatable, Sendable {
         }
     }
 
+    /// Moves the files of this term's lost writes to its item, from unlisted items of terms that came to nothing:
+    ///
+    /// 1. Term 2 begins after entry 14. A node cuts off entry 15, and its file goes to that term's item.
+    /// 2. Term 2's primary dies before its first entry, and term 3 begins after entry 14 too.
+    /// 3. The writes' origin learns of the loss from term 3's first entry, and counts it for that term.
+    mutating func inheritFiles(for group: GroupID, _ term: Term) {
+        guard let own = self.items.firstIndex(where: { $0.group == group && $0.term == term && !$0.isDropped }) else {
+            return
+        }
+        let heir = self.items[own]
+        for (at, item) in self.items.enumerated() where item.group == group && item.writes == 0 && !item.isDropped {
+            // Indexes of different eras cannot be compared.
+            let hasComeToNothing = item.term.era == term.era && item.term < term && heir.after <= item.after
+            guard hasComeToNothing else { continue }
+            self.items[own].files += item.files
+            self.items[at].files = []
+        }
+    }
+
     private mutating func change(
         _ group: GroupID, _ beginning: TermHistory.Beginning, _ body: (inout Item) -> Void
     ) {

@@ -109,6 +109,8 @@ package enum Feature: Sendable {
     case proxyLanes
     /// A bucket keeps the answers to a proxy's changes, which may then be sent again through another node.
     case proxyTickets
+    /// A quarantine item takes over the files of a term that came to nothing.
+    case inheritedTails
 
     /// The protocol version that introduced it.
     @inlinable
@@ -133,7 +135,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents, .plainLocale, .proxyLanes, .proxyTickets:
+            .countedExtents, .plainLocale, .proxyLanes, .proxyTickets, .inheritedTails:
             10
         }
     }
