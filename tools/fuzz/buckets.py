@@ -1,5 +1,6 @@
 """The driver of the S3 port. An operation gets its required parameters, and some of the others."""
 
+import http.client
 import json
 import os
 from collections.abc import Callable
@@ -28,6 +29,8 @@ ON_BUCKETS = (
 # Optional for the client, but the point of the operations that have them.
 ALWAYS = ("Body", "ACL", "LifecycleConfiguration")
 SMALLEST_PART = 5 * MIB
+# Each item of an object's metadata is a header of the response, and Python refuses over 100 headers.
+vars(http.client)["_MAXHEADERS"] = 1000
 
 
 class S3Driver(Driver):
