@@ -76,12 +76,7 @@ package struct ConstraintModes: Equatable, Sendable {
     }
 
     private func mode(of name: String, in table: String) -> Bool? {
-        self.named[Identity(table: table, name: Self.plain(name, in: table))] ?? self.all
-    }
-
-    /// A name that the translator gave has its table's schema in it.
-    private static func plain(_ name: String, in table: String) -> String {
-        QualifiedName.parts(name).schema == QualifiedName.parts(table).schema ? QualifiedName.plain(name) : name
+        self.named[Identity(table: table, name: NamedConstraint.plain(name, in: table))] ?? self.all
     }
 
     /// Those that are deferrable.
@@ -91,25 +86,13 @@ package struct ConstraintModes: Equatable, Sendable {
         }
     }
 
-    private static func constraints(_ name: String, of namespace: String, in schema: Schema)
-        -> [(table: String, isDeferrable: Bool)]
-    {
-        schema.tables.filter { QualifiedName.parts($0.key).schema == namespace }.flatMap { tableName, table in
-            var all = table.indexes.filter { $0.value.constraint != nil }.map { ($0.key, !$0.value.isUnique) }
-            all += table.foreignKeys.map { ($0.name, $0.isDeferrable) }
-            if table.hasInlineKey { all.append((table.keyName, false)) }
-            // Only a table that may have the name is parsed for its checks.
-            if table.definition.containsExactly(name) || name.hasSuffix("_check") {
-                let listed = TableDefinition(table.definition)?.listed(of: tableName) ?? []
-                all += listed.filter { $0.kind == .check }.map { ($0.name, false) }
-            }
-            return all.filter { self.plain($0.0, in: tableName) == name }.map { (tableName, $0.1) }
-        }
+    private static func constraints(_ name: String, of namespace: String, in schema: Schema) -> [NamedConstraint] {
+        schema.constraints(startingWith: name, in: namespace).filter { $0.name == name }
     }
 }
 
 extension TableDefinition.Listed {
-    fileprivate var isDeferrable: Bool {
+    var isDeferrable: Bool {
         let words = self.rest.uppercased()
         return words.containsExactly(" DEFERRABLE") && !words.containsExactly(" NOT DEFERRABLE")
     }

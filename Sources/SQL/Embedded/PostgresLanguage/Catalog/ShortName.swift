@@ -3,7 +3,8 @@ import SQLText
 /// What the catalog calls a key, a constraint or a sequence whose name, made of its table's and its columns', is longer
 /// than PostgreSQL allows. Cutting it off would give several the same name, so it ends in a hash.
 package enum ShortName {
-    private static let maxBytes = 63
+    /// PostgreSQL's limit for a name. Its parser cuts off the rest.
+    static let maxBytes = 63
     private static let keptBytes = 54
     /// A short name has at least this many bytes, as no character is cut in two.
     static let minBytes = 60
@@ -11,10 +12,15 @@ package enum ShortName {
     /// - Parameter name: without its schema.
     package static func of(_ name: String) -> String {
         guard name.utf8.count > self.maxBytes else { return name }
-        var kept = name.unicodeScalars.prefix(self.keptBytes)
-        while String(scalars: kept).utf8.count > self.keptBytes { kept = kept.dropLast() }
         let hash = UInt32(truncatingIfNeeded: ViewSource.hash(name)) | 1 << 31
-        return String(scalars: kept) + "_" + String(hash, radix: 16)
+        return self.clipped(name, to: self.keptBytes) + "_" + String(hash, radix: 16)
+    }
+
+    /// No character is cut in two.
+    static func clipped(_ text: String, to bytes: Int) -> String {
+        var kept = text.unicodeScalars.prefix(bytes)
+        while String(scalars: kept).utf8.count > bytes { kept = kept.dropLast() }
+        return String(scalars: kept)
     }
 
     package static func ofRelation(_ name: String) -> String {

@@ -58,7 +58,8 @@ extension Translator {
             for command in commands where Pass(command) == pass { try self.alter(&alteration, table, command) }
             if pass == .types { for (column, type) in alteration.types { self.declare(column, as: type) } }
         }
-        alteration.definition.nameNewConstraints(of: name)
+        let isTemporary = self.schema.temporary[name] != nil
+        alteration.definition.nameNewConstraints(of: name, isTemporary: isTemporary, in: self.schema)
         alteration.rewrite(from: relation)
         var result = Statement(
             action: .run(writes: true), sql: alteration.before + alteration.after, tag: tag, columns: [])

@@ -91,7 +91,8 @@ extension Translator {
             return Statement(skipping: "CREATE TABLE")
         }
         if var definition = TableDefinition("CREATE TABLE t (\(parts.joined(separator: ", ")))"),
-            definition.nameNewConstraints(of: name, columnsBefore: columnsBeforeClauses)
+            definition.nameNewConstraints(
+                of: name, isTemporary: isTemporary, in: self.schema, columnsBefore: columnsBeforeClauses)
         {
             parts = definition.parts
         }
