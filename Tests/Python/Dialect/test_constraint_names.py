@@ -1,6 +1,10 @@
 """Statements find a constraint by the name that PostgreSQL gives it, or that an earlier release gave it."""
 
 import pytest
+from dialect.twins import Session
+
+from harness.nodes import HOST, NODES, Cluster, eventually
+from harness.testing import BINARY, PORT
 
 MAKER = "CREATE TABLE maker (id int PRIMARY KEY)"
 COLUMNS = "(x int REFERENCES maker CHECK (x > 0), y int, CHECK (x < y), CHECK (x + 9 > y))"
@@ -8,8 +12,14 @@ REPLACEMENT = [f"CREATE TABLE t {COLUMNS}", "ALTER TABLE t RENAME TO t_old", f"C
 NAMES = """SELECT relname, conname FROM pg_constraint JOIN pg_class c ON c.oid = conrelid
     WHERE contype IN ('c', 'f') AND relname NOT LIKE 'pg%' ORDER BY 1, 2"""
 
+LONG_TABLE = "subscription_renewal_reminder_delivery_attempts"
+LONG_COLUMN = "preferred_billing_contact"
+LONG_STEM = f"{LONG_TABLE}_{LONG_COLUMN}"
 # Only SQLite's grammar has AUTOINCREMENT. Its tables are stored without constraint names, as those of release 0.9.0 are.
 ROW_NUMBER = "id INTEGER PRIMARY KEY AUTOINCREMENT"
+UNNAMED = f"""CREATE TABLE {LONG_TABLE} ({ROW_NUMBER},
+    {LONG_COLUMN} int CHECK ({LONG_COLUMN} > 0) REFERENCES maker DEFERRABLE)"""
+ORPHAN = f"INSERT INTO {LONG_TABLE} ({LONG_COLUMN}) VALUES (7)"
 
 COLLISIONS = {
     "replaced": REPLACEMENT,
@@ -59,3 +69,44 @@ def test_a_constraint_that_was_stored_without_a_name_counts_too(twins, old, new)
     assert not twins.embedded.run(MAKER, table.format(*old, ROW_NUMBER), table.format(*new, "id int")).code
     names = [name for owner, name in twins.embedded.run(NAMES).rows if owner == new[0]]
     assert names == ["a_b_c_check1", "a_b_c_fkey1"]
+
+
+@pytest.mark.parametrize("form", ["full", "shown"])
+def test_set_constraints_finds_a_foreign_key_with_a_long_name(twins, form):
+    embedded = twins.embedded
+    assert not embedded.run(MAKER, UNNAMED).code
+    [(shown,)] = embedded.run("SELECT conname FROM pg_constraint WHERE contype = 'f'").rows
+    name = shown if form == "shown" else f"{LONG_STEM}_fkey"
+    deferred = [f"SET CONSTRAINTS {name} DEFERRED", ORPHAN]
+    assert embedded.run(ORPHAN).code == "23503"
+    assert not embedded.attempt(deferred).code
+    assert embedded.attempt([*deferred, f"SET CONSTRAINTS {name} IMMEDIATE"]).code == "23503"
+    assert embedded.attempt(["SELECT 1", f"SET CONSTRAINTS {LONG_STEM[:62]} DEFERRED"]).code == "42704"
+
+
+@pytest.mark.parametrize("schema", ["public", "shop"])
+def test_set_constraints_finds_a_unique_key_with_a_long_name(twins, schema):
+    embedded = twins.embedded
+    table = f"CREATE TABLE {LONG_TABLE} ({LONG_COLUMN} int UNIQUE DEFERRABLE)"
+    assert not embedded.run("CREATE SCHEMA shop", f"SET search_path = {schema}", table).code
+    [(shown,)] = embedded.run("SELECT conname FROM pg_constraint WHERE contype = 'u'").rows
+    duplicates = f"INSERT INTO {LONG_TABLE} VALUES (1), (1)"
+    assert embedded.run(duplicates).code == "23505"
+    for name in (shown, f"{LONG_STEM}_key"):
+        assert not embedded.attempt([f"SET CONSTRAINTS {name} DEFERRED", duplicates]).code
+
+
+def test_names_hold_after_a_failover(tmp_path):
+    def session(node):
+        return Session(f"host={HOST} port={cluster.port(node, 'postgres')} dbname=shop user=app")
+
+    with Cluster(BINARY, tmp_path, PORT) as cluster:
+        cluster.start(*NODES)
+        cluster.ask("space", "create", "shop", "--kind", "database")
+        assert not session(1).run(MAKER, UNNAMED, *REPLACEMENT[:2]).code
+        leader = next(space["leader"] for space in cluster.ask("space", "list")["spaces"] if space["name"] == "shop")
+        cluster.kill(leader)
+        survivor = next(node for node in NODES if node != leader)
+        eventually("a new leader", lambda: not session(survivor).run("DELETE FROM maker").code)
+        assert not session(survivor).run(REPLACEMENT[2], "ALTER TABLE t DROP CONSTRAINT t_x_fkey1").code
+        assert not session(survivor).attempt([f"SET CONSTRAINTS {LONG_STEM}_fkey DEFERRED", ORPHAN]).code

@@ -40,7 +40,7 @@ package struct ConstraintModes: Equatable, Sendable {
                 guard constraint.isDeferrable || !isDeferred else {
                     throw LanguageError("42809", "constraint \"\(name.name)\" is not deferrable")
                 }
-                self.named[Identity(table: constraint.table, name: name.name)] = isDeferred
+                self.named[Identity(table: constraint.table, name: constraint.name)] = isDeferred
             }
         }
     }
@@ -86,8 +86,15 @@ package struct ConstraintModes: Equatable, Sendable {
         }
     }
 
+    /// A long name is found as the catalog shows it, and also in full, as release 0.9.0 showed it. The parser has cut
+    /// that off, so it can fit several constraints. Only the deferrable ones among them can be meant.
     private static func constraints(_ name: String, of namespace: String, in schema: Schema) -> [NamedConstraint] {
-        schema.constraints(startingWith: name, in: namespace).filter { $0.name == name }
+        let similar = schema.constraints(startingWith: ShortName.prefix(behind: name), in: namespace)
+        let shown = similar.filter { ShortName.of($0.name) == name }
+        guard shown.isEmpty else { return shown }
+        let long = similar.filter { ShortName.clipped($0.name, to: ShortName.maxBytes) == name }
+        let deferrable = long.filter(\.isDeferrable)
+        return deferrable.isEmpty ? long : deferrable
     }
 }
 

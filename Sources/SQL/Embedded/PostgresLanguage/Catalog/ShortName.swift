@@ -16,6 +16,12 @@ package enum ShortName {
         return self.clipped(name, to: self.keptBytes) + "_" + String(hash, radix: 16)
     }
 
+    /// What a name begins with that is shown as `shown`, with or without a hash.
+    static func prefix(behind shown: String) -> String {
+        let hashBytes = self.maxBytes - self.keptBytes
+        return self.clipped(shown, to: self.minBytes - hashBytes)
+    }
+
     /// No character is cut in two.
     static func clipped(_ text: String, to bytes: Int) -> String {
         var kept = text.unicodeScalars.prefix(bytes)
