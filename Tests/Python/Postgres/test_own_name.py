@@ -1,5 +1,7 @@
 """A writer's own name stands for the common owner."""
 
+import subprocess
+
 import pytest
 from psycopg import errors
 
@@ -106,3 +108,25 @@ def test_no_other_name_is_accepted(wiki, user):
         wiki.run("create schema wiki authorization web -- authorization ada", **ada)
     with pytest.raises(errors.InsufficientPrivilege):
         wiki.run("create schema wiki authorization web", **web)
+
+
+def test_default_privileges_for_the_user_s_name_are_refused_and_not_dropped_silently(wiki, user):
+    login = user("ed", "write")
+    with pytest.raises(errors.InsufficientPrivilege):
+        wiki.run("alter default privileges for role ed revoke execute on functions from public", **login)
+
+
+@pytest.mark.parametrize("option", ["--role=flo", "--use-set-session-authorization"])
+def test_a_writer_can_share_what_it_has_restored_as_its_own_role(wiki, user, option):
+    flo, bo = user("flo", "write"), user("bo", "write")
+    address = wiki.url(1, **flo)
+    wiki.run("set role none; create schema wiki; create table wiki.page as select 1", **flo)
+    dump = subprocess.check_output([wiki.program("pg_dump"), "--format=custom", "--role=flo", "--schema=wiki", address])
+    wiki.run("set role none; drop schema wiki cascade", **flo)
+    subprocess.run([wiki.program("pg_restore"), option, "--dbname", address], input=dump, check=True)
+    for login in (flo, bo):
+        with pytest.raises(errors.InsufficientPrivilege):
+            wiki.run("table wiki.page", **login)
+    wiki.run("set role none; reassign owned by current_user to kintsugi_owner", **flo)
+    for login in (flo, bo):
+        assert wiki.run("table wiki.page", **login) == [1]
