@@ -82,6 +82,18 @@ import Testing
         #expect(Uploader.furthest(of: [behind, self.uploader.archived, behind]) == self.uploader.archived)
     }
 
+    @Test mutating func anUploaderEndsInsteadOfGivingUpWhatItsSuccessorHasContinued() {
+        var successor = self.uploader
+        successor.take(self.first, at: second(2))
+        successor.store(at: 2)
+        self.uploader.noteLacking(cache, isCertain: true, at: second(3))
+        #expect(self.uploader.givesUpChains)
+        #expect(self.uploader.isOvertaken(by: successor.archived))
+        #expect(!self.uploader.isOvertaken(by: self.uploader.archived))
+        self.uploader.store(at: 3)
+        #expect(!self.uploader.givesUpChains)
+    }
+
     @Test mutating func aChainWaitsForANodeThatDoesNotAnswer() {
         for time: UInt64 in [1, 10] { self.uploader.noteLacking(cache, isCertain: false, at: second(time)) }
         #expect(self.uploader.followed == [cache])

@@ -62,6 +62,8 @@ package struct Uploader: Sendable {
     private var indexed: (number: UInt64, time: WallTime)?
     private var hasChainsChanged = false
     private var gaps: [Chain] = []
+    /// The chains that the next batch closes because no node could continue them.
+    private var givenUp: [Chain] = []
     private var round = 0
     private var moments = PendingMoments()
 
@@ -233,6 +235,7 @@ package struct Uploader: Sendable {
     private mutating func breakChain(of stream: StreamID) {
         guard let at = self.places[stream] else { return }
         self.gaps.append(self.index.chains[at])
+        self.givenUp.append(self.index.chains[at])
         // PostgreSQL would use its timelines again for other WAL, which would seem to continue the chain.
         let wal = StreamID(stream.group, isWAL: true)
         // A catalog that has gone back never reports the drop of a space that it has forgotten.
@@ -314,6 +317,7 @@ package struct Uploader: Sendable {
         self.archived = index
         self.indexed = (batch.number, now)
         self.hasChainsChanged = false
+        self.givenUp = []
     }
 }
 
@@ -333,6 +337,23 @@ extension Uploader {
             if latest - number <= Self.overlap { return number }
         }
         return nil
+    }
+
+    /// Whether the next batch gives up a chain. The caller must then read the target again, and ask `isOvertaken`.
+    package var givesUpChains: Bool { !self.givenUp.isEmpty }
+
+    /// Whether another uploader has continued a chain that this one is about to give up. This one must then end:
+    ///
+    /// 1. B replaces A, stores the entries up to 86, and reports that. The nodes drop those entries.
+    /// 2. A is still in its last round, and no node has what follows its entry 59. Its batch would close a whole chain.
+    ///
+    /// - Parameter index: what a successor would continue, as read after the nodes' answers.
+    package func isOvertaken(by index: ArchiveIndex) -> Bool {
+        self.givenUp.contains { own in
+            index.chains.contains {
+                $0.source.stream == own.source.stream && $0.since == own.since && $0.tip.index > own.tip.index
+            }
+        }
     }
 
     /// The index that is complete up to the latest time.

@@ -190,11 +190,19 @@ struct BatchUploader {
         return compact
     }
 
+    private func checkNotOvertaken() throws {
+        guard let end = try self.repository.end(of: self.context.name, from: self.uploader.nextNumber - 1) else {
+            return
+        }
+        if self.uploader.isOvertaken(by: end.index) { throw BackupScheduler.cancellation }
+    }
+
     /// It looks for the marker after the batch is stored, and before that counts: see `Promotion`.
     private mutating func store(isAwaited: Bool) throws {
         guard !self.context.isCancelled, let batch = self.uploader.batch(at: self.now, isAwaited: isAwaited) else {
             return
         }
+        if self.uploader.givesUpChains { try self.checkNotOvertaken() }
         try self.repository.store(self.compacted(batch), in: self.context.name, nonce: .random(in: 0 ... .max))
         let isFenced = try self.repository.isPromoted(self.context.name)
         self.uploader.stored(batch, at: self.now)

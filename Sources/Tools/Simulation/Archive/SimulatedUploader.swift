@@ -115,9 +115,18 @@ final class SimulatedUploader {
         self.copyContents()
         let isAwaited = self.world.phase != .faults || self.archive.random.chance(1, in: 4)
         guard let batch = self.uploader.batch(at: self.now, isAwaited: isAwaited) else { return self.rest() }
+        self.isStoring = true
+        guard self.uploader.givesUpChains else { return self.put(batch) }
+        self.request { [target = self.archive.target] in
+            target.indexToContinue
+        } done: { index in
+            if self.uploader.isOvertaken(by: index) { self.hasEnded = true } else { self.put(batch) }
+        }
+    }
+
+    private func put(_ batch: Batch) {
         let bytes = batch.encoded
         let nonce = self.archive.random.next()
-        self.isStoring = true
         self.request { [archive] in
             try archive.receive(bytes, nonce: nonce)
         } done: { _ in
