@@ -166,14 +166,14 @@ package final class HealthSurvey: CorePart {
                     peer.isConnected && (peer.isStale || self.isDisplacing(peer.member))
                 }
             guard isLost else { return nil }
-            // A disk of another history is not reported as lost, because that runbook would delete the only copy of
-            // that history.
-            guard !self.book.recordsAbandoned(peer.member.node) else { return nil }
             // The last run of the disk that is gone.
             var run: Run = 0
             for known in self.proof.runMemory.runs.members where known.member.node == peer.member.node {
                 if peer.isStale || known.member != peer.member { run = max(run, known.marks.last?.run ?? 0) }
             }
+            // A disk of another history is not reported as lost, because that runbook would delete the only copy of
+            // that history.
+            guard !self.book.recordsAbandoned(peer.member.node, run: run) else { return nil }
             return Symptom(.diskLost, of: peer.member.node, run: run, window: self.age(of: peer.goodBefore))
         }
     }

@@ -106,9 +106,17 @@ package final class IncidentBook: CorePart {
     func forgetAbandonedDisks(where isRetired: (MemberID) -> Bool) { self.abandoned.removeAll { isRetired($0.disk) } }
 
     /// Whether the ledger has an open record, by any other node, that this node's history was abandoned.
-    func recordsAbandoned(_ node: NodeID) -> Bool {
-        self.catalog.ledger.facts.conditions.all.contains {
-            $0.cause == .rolledBack && $0.subject == node && $0.key.observer != node && !$0.isOver
+    func recordsAbandoned(_ node: NodeID) -> Bool { self.abandonments(of: node).contains { !$0.isOver } }
+
+    /// Whether the ledger tells, or has told, that the disk whose last run this was had another history. A space that
+    /// was asked for earlier can name that disk when the incident is already over.
+    func recordsAbandoned(_ node: NodeID, run: Run) -> Bool {
+        self.abandonments(of: node).contains { !$0.isOver || $0.run == run }
+    }
+
+    private func abandonments(of node: NodeID) -> [NodeCondition] {
+        self.catalog.ledger.facts.conditions.all.filter {
+            $0.cause == .rolledBack && $0.subject == node && $0.key.observer != node
         }
     }
 

@@ -205,6 +205,7 @@ package final class DiskProof: CorePart {
         for at in self.roster.peers.indices where self.roster.peers[at].isConnected {
             // Until the peer's landmarks have arrived, it may be of another history, and must not be told of runs.
             guard !self.roster.peers[at].owesGreeting else { continue }
+            if self.roster.peers[at].lacksHistory, self.mayBeOfAnotherHistory { continue }
             guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.roster.peers[at].owesVersion = nil
             var runs = self.runMemory.durable
@@ -214,6 +215,18 @@ package final class DiskProof: CorePart {
             self.effects.messages.append((self.roster.peers[at].member.node, .runs(runs)))
         }
         if let write = self.runMemory.takeWrite(now: self.now) { self.effects.peerRuns = write }
+    }
+
+    /// Whether this node has a history that the others have yet to accept. It then tells an empty disk nothing, because
+    /// that would pass it on:
+    ///
+    /// 1. A, B and C are restored from snapshots, and serve. D returns late, and sets its disk aside.
+    /// 2. E returns late too, and remembers a run of A from after the snapshots. A, B and C do not listen to it.
+    /// 3. D's new disk would learn of that run, and tell A, which would stop serving for good.
+    private var mayBeOfAnotherHistory: Bool {
+        guard !self.identity.isProven, self.rollback == nil, self.system.landmarks.last != nil else { return false }
+        // After most disks were replaced, no majority can note this run until the empty ones have been told.
+        return !self.roster.peers.allSatisfy { $0.isIntroduced || $0.lacksHistory }
     }
 
     /// Declares this run proven once enough peers have noted it. Majorities are those of the system group's voters,

@@ -51,6 +51,7 @@ package final class HistoryJudge: CorePart {
         // A split holds for one run of one disk. Any other is judged anew by its landmarks.
         self.splits.removeAll { $0.member.node == peer.member.node && ($0.member != peer.member || $0.run != run) }
         self.landmarks.forget(peer.member.node)
+        self.roster.peers[at].lacksHistory = false
         self.roster.peers[at].owesGreeting = min(peer.version, self.configuration.version) >= Feature.landmarks.version
         guard peer.version >= Feature.landmarks.version else { return }
         let greeting = self.landmarks.greeting
@@ -75,6 +76,7 @@ package final class HistoryJudge: CorePart {
         case .greeting(let table):
             self.compare(table, ofPeer: at)
             self.roster.peers[at].owesGreeting = false
+            self.roster.peers[at].lacksHistory = table.groups[.system] == nil
         case .landmarks(let table): self.compare(table, ofPeer: at)
         case .split(let id): self.split(fromPeer: at, in: id, at: self.table.groups[id]?.replica.agreedIndex ?? 0)
         case .setAside(let id): self.setAside(toldBy: self.roster.peers[at].member, about: id)

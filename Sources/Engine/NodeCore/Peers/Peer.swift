@@ -29,6 +29,9 @@ struct Peer {
     /// The peer's landmarks have not arrived on this connection. It is told of no runs until they have, since those
     /// runs may be of another history.
     var owesGreeting = false
+    /// The peer's greeting had no landmarks of the system group, so neither node can tell whether their histories
+    /// differ.
+    var lacksHistory = false
     /// The connection ended and the re-dial was refused.
     var isRefused = false
     /// Its heartbeats stay away.
