@@ -33,7 +33,7 @@ extension Entry {
 
 /// Gives the archive's uploader what one node has. It changes nothing, and wakes no group.
 package struct ArchiveFeed {
-    /// An idle leader vouches for the time up to this long ago, in case it has just been replaced.
+    /// An idle leader vouches for the time up to this long ago at most, in case it has just been replaced.
     private static let idleMargin = Nanoseconds.milliseconds(500)
 
     private let core: NodeCore
@@ -162,11 +162,19 @@ package struct ArchiveFeed {
             || self.core.now - self.core.roster.presence.awakeSince < Self.idleMargin
     }
 
+    /// For how long the group may have had another leader without this node's knowledge; nil if there is no telling.
+    /// The margin alone would not do, because the node may have stood still for most of it, in several short pauses.
+    private var doubt: Nanoseconds? {
+        // The nodes ask the catalog only once it has the archive's first report.
+        guard self.core.archive.keepsSince != nil else { return Self.idleMargin }
+        return self.core.confirmer.informedUntil.map { max(self.core.now - $0, Self.idleMargin) }
+    }
+
     /// A time that no change after `index` can precede. Only a leader can know it.
     private func present(of group: Group, after index: LogIndex) -> WallTime? {
-        guard self.leadsBeyondDoubt(group) else { return nil }
+        guard self.leadsBeyondDoubt(group), let doubt = self.doubt else { return nil }
         let now = self.core.table.time(of: group).nanoseconds
-        let present = WallTime(nanoseconds: now - min(now, Self.idleMargin))
+        let present = WallTime(nanoseconds: now - min(now, doubt))
         guard index < group.replica.lastIndex else { return present }
         guard group.replica.log.hole(at: index + 1) == nil else { return nil }
         return min(present, group.replica.entry(at: index + 1).time)

@@ -35,10 +35,23 @@ struct Confirmations {
 
 /// Asks the system group whether the primaries on this node still lead.
 package final class Confirmer: CorePart {
+    /// Half of `ArchiveFeed`'s margin, so that the rounds do not add to the archive's lag.
+    private static let archiveInterval = Nanoseconds.milliseconds(250)
+
     private var confirmations = Confirmations()
+    /// This node has seen every appointment that was made before this instant. Nil until a round has ended.
+    private(set) var informedUntil: Instant?
+    /// When the last round began.
+    private var askedAt: Instant?
 
     /// One round trip to the system group's leader, and up to two for its round.
     private var patienceForConfirmation: Nanoseconds { .milliseconds(100) + 4 * self.roster.roundTrip }
+
+    /// While there is an archive, an idle node asks too. It must know until when it can vouch for its groups.
+    private var isRoundDueForArchive: Bool {
+        guard self.table.archiveDemand.keepsSince != nil else { return false }
+        return self.askedAt.map { self.now - $0 >= Self.archiveInterval } ?? true
+    }
 
     /// Settles finished rounds and begins a new one. This happens within the turn, because waiting for another turn
     /// would add to every write's latency.
@@ -52,9 +65,10 @@ package final class Confirmer: CorePart {
             group.effects.question = nil
             self.confirmations.waiting.append(Confirmations.Question(group: group.id, number: number))
         }
+        guard !self.confirmations.waiting.isEmpty || self.isRoundDueForArchive else { return }
         // Two rounds may be open. Questions that come up meanwhile gather for the next.
-        guard !self.confirmations.waiting.isEmpty, self.confirmations.rounds.count < 2, system.replica.leader != nil
-        else { return }
+        guard self.confirmations.rounds.count < 2, system.replica.leader != nil else { return }
+        self.askedAt = self.now
         self.confirmations.leader = system.replica.leader
         let ticket = self.turn.nextTicket()
         self.confirmations.rounds.append(
@@ -82,6 +96,7 @@ package final class Confirmer: CorePart {
             // Only a catalog that has reached the read index shows every appointment from before the question.
             if let index = round.index, system.hasState, index <= system.appliedIndex {
                 self.confirmations.rounds.removeFirst()
+                self.informedUntil = round.asked
                 for question in round.questions { self.confirm(question, advance) }
             } else if round.index == nil, self.now - round.asked >= self.patienceForConfirmation {
                 self.confirmations.giveUp(0)
