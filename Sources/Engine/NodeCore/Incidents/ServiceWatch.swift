@@ -9,8 +9,6 @@ package final class ServiceWatch: CorePart {
     package static let upkeep: ClientID = 3 << 62
     /// A new space has so long to find its first leader.
     private static let patienceForFirstLeader = Nanoseconds.seconds(5)
-    /// Requests that come so soon after a stall may have waited in their sockets since it began.
-    private static let waking = Nanoseconds.milliseconds(50)
     private static let maxAdmitted = 16
 
     private let book: IncidentBook
@@ -61,11 +59,7 @@ package final class ServiceWatch: CorePart {
         if let admitted = entrance.admitted.first(where: { since - $0.at < ServiceMeter.slightWait }) {
             since = min(since, admitted.arrival)
         }
-        if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking {
-            // Requests from before the stall have had their dates moved forward by its length, which is undone here.
-            let length = self.roster.presence.isPaused(now: self.now) ? 0 : stall.upperBound - stall.lowerBound
-            since = min(stall.lowerBound, Instant(nanoseconds: since - Instant(nanoseconds: length)))
-        }
+        since = self.roster.presence.earliestArrival(ofRequestDated: since, now: self.now)
         let allowance = Nanoseconds(entrance.origin.largeBytes) * OriginStream.allowancePerByte
         self.waited(in: id, since: max(since, entrance.workedAt), allowance: allowance)
     }
@@ -109,8 +103,8 @@ package final class ServiceWatch: CorePart {
 
     /// A request to a supervised space has taken long, or has failed.
     package func relayed(in group: GroupID, since: Instant, until: Instant, hasFailed: Bool) {
-        if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Self.waking,
-            self.now - stall.upperBound < ConditionSet.calm, until > stall.lowerBound + Self.waking
+        if let stall = self.roster.presence.lastStall(now: self.now), since <= stall.upperBound + Presence.waking,
+            self.now - stall.upperBound < ConditionSet.calm, until > stall.lowerBound + Presence.waking
         {
             self.waited(in: group, since: stall.lowerBound)
             if hasFailed { return self.refused(in: group) }

@@ -8,6 +8,9 @@ struct Presence {
     /// they admit another process under this node's number.
     private static let absence = Nanoseconds.seconds(1)
     private static let afterWaking = Nanoseconds.seconds(3)
+    /// Requests that come so soon after a stall may have waited in their sockets since it began.
+    static let waking = Nanoseconds.milliseconds(50)
+    private static let maxStalls = 8
 
     /// The end of the last freeze, or startup.
     private(set) var awakeSince: Instant
@@ -16,7 +19,8 @@ struct Presence {
     /// The end of the last freeze that lasted `absence`.
     private var wokeAt: Instant?
     private var hasLostTouch = false
-    private var stall: ClosedRange<Instant>?
+    /// The latest freezes, oldest first.
+    private var stalls: [ClosedRange<Instant>] = []
 
     init(now: Instant) {
         self.awakeSince = now
@@ -35,14 +39,30 @@ struct Presence {
         if isProven, self.wasAway(now: now) || peers.allSatisfy(\.isUnreachable) { self.hasLostTouch = true }
         guard pause > Self.longestTurn else { return nil }
         self.awakeSince = now
-        self.stall = Instant(nanoseconds: now.nanoseconds - pause)...now
+        self.stalls.append(Instant(nanoseconds: now.nanoseconds - pause)...now)
+        if self.stalls.count > Self.maxStalls { self.stalls.removeFirst() }
         return pause
     }
 
     /// The process was frozen, and has not ticked since.
     func isPaused(now: Instant) -> Bool { now - self.tickedAt > Self.longestTurn }
 
-    func lastStall(now: Instant) -> ClosedRange<Instant>? { self.isPaused(now: now) ? self.tickedAt...now : self.stall }
+    func lastStall(now: Instant) -> ClosedRange<Instant>? {
+        self.isPaused(now: now) ? self.tickedAt...now : self.stalls.last
+    }
+
+    /// Since when a request of this date may have waited. The tick after each stall moves the dates of the waiting
+    /// requests forward by the stall's length, which is undone here. A request can wait through several stalls.
+    func earliestArrival(ofRequestDated date: Instant, now: Instant) -> Instant {
+        var arrival = self.isPaused(now: now) ? min(date, self.tickedAt) : date
+        for stall in self.stalls.reversed() {
+            guard arrival <= stall.upperBound + Self.waking else { break }
+            let length = stall.upperBound - stall.lowerBound
+            let unmoved = Instant(nanoseconds: arrival - Instant(nanoseconds: length))
+            arrival = min(stall.lowerBound, unmoved)
+        }
+        return arrival
+    }
 
     func wasAway(now: Instant) -> Bool {
         let isCutOff = now - self.connectedAt >= Self.absence

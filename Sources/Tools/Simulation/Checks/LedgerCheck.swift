@@ -17,6 +17,8 @@ final class LedgerCheck: WorldPart {
 
     /// Each leader that has committed, and when. It is owed a failover if it had a predecessor, and the ledger took facts.
     private(set) var leaders: [Failover.Key: (node: NodeID, at: Nanoseconds, isOwed: Bool)] = [:]
+    /// The disks that knew of a failover which the ledger still lacked after a second.
+    private var keepers: [Failover.Key: [MemberID]] = [:]
     /// Those that failed or waited.
     private(set) var requests: [Request] = []
     private var factsSince: Nanoseconds?
@@ -36,9 +38,8 @@ final class LedgerCheck: WorldPart {
             // If all that saw it die at once, a checkpoint may have taken the term from the logs before any file has it.
             let witnesses = self.nodes.filter { $0.core?.inspect(group)?.term ?? 0 >= term }
             self.after(.seconds(1)) { [lives = self.nodes.map(\.life)] in
-                if witnesses.allSatisfy({ $0.life != lives[$0.index] || !$0.isRunning }) {
-                    self.leaders[Failover.Key(group: group, term: term)]?.isOwed = false
-                }
+                let survivors = witnesses.filter { $0.life == lives[$0.index] && $0.isRunning }
+                self.noteKeepers(survivors, of: Failover.Key(group: group, term: term))
             }
         }
         let ledger = core.ledger
@@ -55,6 +56,18 @@ final class LedgerCheck: WorldPart {
             throw Violation(.lossesCovered, contradiction + ledger.story)
         }
         self.seen[node.index] = (node.life, state, ledger)
+    }
+
+    /// Without a majority, the catalog takes no fact. Until then a failover is only on the disks of its witnesses.
+    private func noteKeepers(_ survivors: [SimulatedNode], of failover: Failover.Key) {
+        if survivors.isEmpty { self.leaders[failover]?.isOwed = false }
+        guard !self.nodes.contains(where: { $0.core?.ledger.facts.failovers[failover] != nil }) else { return }
+        self.keepers[failover] = survivors.map(\.member)
+    }
+
+    private func haveAllKeepersLostTheirDisks(of failover: Failover.Key) -> Bool {
+        guard let keepers = self.keepers[failover] else { return false }
+        return !self.nodes.contains { keepers.contains($0.member) }
     }
 
     /// - Parameter since: when it became the first request of its connection.
@@ -119,6 +132,7 @@ final class LedgerCheck: WorldPart {
         for (key, leader) in self.leaders.sorted(by: { $0.key < $1.key })
         where leader.isOwed && !core.table.hasDropped(key.group) {
             let named = ledger.facts.failovers[key]?.to
+            if named == nil, self.haveAllKeepersLostTheirDisks(of: key) { continue }
             try require(
                 named == leader.node || named == Failover.nobody, .failoversRecorded,
                 "node \(leader.node) led \(key) at \(leader.at / 1_000_000) ms")
