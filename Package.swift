@@ -314,7 +314,9 @@ let testTargets: [Target] = [
     tests(of: "S3Server", ["AdminAPI", "Chunks", "Files", "Digests", "Fuzzing", "Replication", logging] + nio),
     tests(of: "RedisServer", ["Cache", "Eventually", "Fuzzing", "NodeCore", "Replication", logging] + nio),
     tests(of: "Linearizability", ["Replication", "Cache"]),
-    tests(of: "Simulation", ["Accounts", "NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
+    tests(
+        of: "Simulation",
+        ["Accounts", "Archiving", "NodeCore", "Formats", "Cache", "Catalog", "Replication", "Counter"]),
     tests(of: "KintsugiNode", ["Eventually", "Formats", "Replication", lifecycle, logging]),
     tests(of: "AdminAPI"),
     tests(of: "Tickles", ["Formats", "NodeCore", "Replication"]),

@@ -113,6 +113,12 @@ struct TwoHistoriesTests {
         #expect(cluster.member(3) == self.late)
     }
 
+    /// Two disks return late, and the first is already empty when the second starts.
+    @Test(arguments: Strategy.allCases) func anEmptyDiskCarriesNothingBetweenHistories(strategy: Strategy) throws {
+        let token = "0+strategy=\(strategy.name)+nodes=5+workload=writes+faults=late-disk+ticks=600"
+        #expect(try World.run(SimulationOptions(token: token)).hasPassedTrial)
+    }
+
     @Test(arguments: Strategy.allCases, [3, 5]) func lateDisksAreSetAside(strategy: Strategy, nodes: Int) throws {
         for seed in Sweep(0..<14) {
             let words = "strategy=\(strategy.name)+nodes=\(nodes)+workload=writes+faults=late-disk+ticks=600"
