@@ -21,6 +21,19 @@ struct SlownessTests {
         try self.expectTrials(UInt64(0)..<(Sweep.isWhole ? 64 : 16), strategy, "faults=interrupted-copy+ticks=2400")
     }
 
+    @Test(arguments: [
+        // The leader dropped a large entry that the copy had asked for, although its log had room.
+        "8+ticks=1200+workload=quiet+faults=none,catch-up",
+        // Writers were still slowed after the copy, and their bursts kept the replica out of the in-sync set.
+        "0+strategy=in-sync+ticks=1200+workload=quiet+faults=none,catch-up",
+        // The leader dropped the next entry between the end of the copy and its first append.
+        "21+strategy=primary-backup+ticks=2400+workload=quiet+faults=none,interrupted-copy",
+        // The bursts of slowed writers were more than the leader kept for a copy, which began again twice.
+        "45+strategy=in-sync+ticks=2400+workload=quiet+faults=none,interrupted-copy",
+    ]) func catchUpsThatOnceFailed(token: String) throws {
+        #expect(try World.run(SimulationOptions(token: token)).hasPassedTrial)
+    }
+
     @Test(arguments: Strategy.allCases) func oneSickDiskStopsNoSpace(strategy: Strategy) throws {
         try self.expectTrials(Sweep(0..<70), strategy, "faults=one-sick-disk+ticks=1200")
     }

@@ -6,7 +6,7 @@ package import Replication
 /// (docs/decisions/0088-the-receiver-drives.md).
 ///
 /// 1. The first piece of the leader's snapshot begins the copy. The rest comes from any peer that has the same digest.
-/// 2. Meanwhile the leader's agreed entries go into a spool on this disk. So no peer keeps a log for the copy.
+/// 2. Meanwhile the leader's agreed entries go into a spool on this disk. So peers keep only those that it lacks.
 /// 3. The snapshot is installed, and the replica takes the spool's entries. If they are many, it takes them without its
 ///    journal, and writes one snapshot at the end (`Replica+Detached`).
 /// 4. The copy ends, and the leader finds the replica close behind.

@@ -123,8 +123,12 @@ final class CopyLender: CorePart {
     /// Forgets a peer's copy. The leader then finds out anew what the peer has, unless its own snapshot is still on its
     /// way and of use.
     func forget(copyBy member: MemberID, in group: Group) {
-        guard group.lent[member] != nil else { return }
+        guard let progress = group.lent[member]?.progress else { return }
         group.lent[member] = nil
+        // The replica's next entries must stay in the log until the leader has found out where to go on.
+        if group.isLeader, progress.snapshot == 0 {
+            group.lent.ended.append(EndedCopy(member: member, lastIndex: progress.lastIndex))
+        }
         if let transfer = group.outgoing.first(where: { $0.to == member }) {
             guard transfer.isLent || transfer.mark.index < group.replica.log.baseIndex else { return }
             self.sender.stopSending(group, to: member)
@@ -132,15 +136,29 @@ final class CopyLender: CorePart {
         group.replica.snapshotFailed(to: member, now: self.now, into: &group.effects)
     }
 
-    /// At each tick, forgets silent copies and updates the pressure on writers.
+    /// At each tick, forgets silent copies, follows ended ones, and updates the pressure on writers.
     func superviseCopies(of group: Group) {
         guard !group.lent.isIdle else { return }
         for copy in group.lent.all where self.roster.silence(of: copy.member.node, since: copy.heardAt) > Self.memory {
             self.forget(copyBy: copy.member, in: group)
         }
+        for copy in group.lent.ended { self.follow(copy, in: group) }
         var lent = group.lent
         lent.sample(now: self.now) { self.gap(of: $0, in: group) }
         group.lent = lent
+    }
+
+    /// Notes how far the replica of an ended copy has come, until it has caught up or this log cannot help it any more.
+    private func follow(_ copy: EndedCopy, in group: Group) {
+        let match = group.replica.matchIndex(of: copy.member)
+        let reached = max(match, copy.lastIndex)
+        group.lent.ended.removeAll { $0.member == copy.member }
+        guard group.isLeader, !self.roster.isGone(copy.member), reached >= group.replica.log.baseIndex else { return }
+        if match < copy.lastIndex || group.replica.isBehind(copy.member) {
+            group.lent.ended.append(EndedCopy(member: copy.member, lastIndex: reached))
+        } else {
+            group.lent.releaseWriters()
+        }
     }
 
     /// The bytes of log that a copy has yet to fetch or to apply, if they are enough to slow writers for. A copy whose node

@@ -24,6 +24,13 @@ struct LentCopy {
     var gap: Int?
 }
 
+/// A copy that is whole, but whose replica has yet to catch up with the leader's appends.
+struct EndedCopy {
+    let member: MemberID
+    /// The last entry that the replica is known to have.
+    let lastIndex: LogIndex
+}
+
 /// The copies of one group that peers are making, and how hard they press on its writers.
 struct LentCopies {
     /// The pressure reaches its height in eight samples, and falls half as fast.
@@ -32,13 +39,15 @@ struct LentCopies {
     private static let sampleInterval = Nanoseconds.milliseconds(500)
 
     private(set) var all: [LentCopy] = []
+    /// Only the leader has any.
+    var ended: [EndedCopy] = []
     /// From 0 to 1; see `WriteBrake`.
     private(set) var pressure = 0.0
     private var sampledAt = Instant(nanoseconds: 0)
     /// When a peer last asked for entries that the log had let go of.
     var outrun: (member: MemberID, at: Instant)?
 
-    var isIdle: Bool { self.all.isEmpty && self.pressure == 0 }
+    var isIdle: Bool { self.all.isEmpty && self.ended.isEmpty && self.pressure == 0 }
     var keptSnapshots: [LogIndex] { self.all.compactMap { $0.snapshot?.mark.index } }
 
     subscript(member: MemberID) -> LentCopy? {
@@ -46,8 +55,15 @@ struct LentCopies {
         set {
             // A node has one copy at a time, so an entry for an earlier disk of that node goes too.
             self.all.removeAll { $0.member.node == member.node }
+            self.ended.removeAll { $0.member.node == member.node }
             if let newValue { self.all.append(newValue) }
         }
+    }
+
+    /// Ends the pressure at once, unless another copy is left. The brake passes writes in bursts, for which a replica
+    /// that has just caught up over a narrow link would be dismissed from the in-sync set.
+    mutating func releaseWriters() {
+        if self.all.isEmpty, self.ended.isEmpty { self.pressure = 0 }
     }
 
     /// Raises the pressure while some copy is far behind and not closing its gap, and lowers it otherwise.

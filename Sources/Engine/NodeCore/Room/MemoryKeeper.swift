@@ -201,7 +201,7 @@ package final class MemoryKeeper: CorePart {
     /// tick.
     var areLogsLong: Bool { self.budget.logs >= self.configuration.maxLogBytes / 4 }
 
-    func hasRoomForOldPeers(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
+    func hasRoomForCatchUp(_ group: Group) -> Bool { group.replica.logBytes < self.maxLogBytes(of: group) / 8 * 5 }
 
     func checkInvariants() throws(BrokenInvariant) {
         for group in self.table.groups {

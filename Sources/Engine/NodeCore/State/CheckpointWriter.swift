@@ -299,29 +299,39 @@ package final class CheckpointWriter: CorePart {
         group.checkpoint.dropPending { $0 > index }
     }
 
-    /// The most bytes of log before a snapshot that are kept for peers and the archive.
+    /// The most bytes of log before a snapshot that are kept for the archive, and for peers that merely lag.
     func keptBytes(of group: Group) -> Int {
         min(self.configuration.checkpointBytes * 2, self.memory.maxLogBytes(of: group) / 4)
     }
 
     /// Drops the log that the snapshot at `mark` covers, except what peers still need.
     ///
-    /// A peer of release 0.9.0 has no spool, so it must find all entries after its snapshot in this log. Otherwise,
-    /// under load, it would need the next snapshot as soon as it had this one. Those entries are dropped before they
-    /// can hold up a write.
+    /// A peer that is catching up would need another snapshot if it missed one entry. So its entries stay longer than
+    /// others, and are dropped only before they can hold up a write.
     func compactLog(of group: Group, at mark: SnapshotMark) {
         let usual = self.compactionIndex(of: group, mark)
-        var index = usual
+        let reached = self.indexesOfCatchUps(in: group).filter { $0 >= group.replica.log.baseIndex }
+        let index = reached.reduce(usual, min)
+        group.replica.compact(through: index, mark: mark)
+        // The room is judged only now, so that entries which no peer needs do not count against those that one does.
+        group.bound.keepsLogForCatchUp = index < usual && self.memory.hasRoomForCatchUp(group)
+        if index < usual, !group.bound.keepsLogForCatchUp { group.replica.compact(through: usual, mark: mark) }
+    }
+
+    /// For each peer that is catching up, the entry after which it needs this log. A copy needs only what it has yet to
+    /// fetch. A peer of release 0.9.0 has no spool, so it needs all that follows its snapshot.
+    private func indexesOfCatchUps(in group: Group) -> [LogIndex] {
+        var indexes = group.lent.all.filter { !self.roster.isGone($0.member) }.map(\.progress.lastIndex)
+        indexes += group.lent.ended.map(\.lastIndex)
         for peer in self.roster.peers
         where !self.roster.drivesCopies(with: peer.member.node) && !peer.isSuspected
-            && group.replica.isBehind(peer.member) && self.memory.hasRoomForOldPeers(group)
+            && group.replica.isBehind(peer.member)
         {
             let snapshot = group.outgoing.first { $0.to == peer.member && $0.hasBegun }?.mark.index
             let reached = snapshot ?? group.replica.matchIndex(of: peer.member)
-            if reached >= group.replica.log.baseIndex, reached > 0 { index = min(index, reached) }
+            if reached > 0 { indexes.append(reached) }
         }
-        group.bound.keepsLogForOldPeers = index < usual
-        group.replica.compact(through: index, mark: mark)
+        return indexes
     }
 
     /// The index through which the log may be dropped, given a snapshot at `mark`. Entries stay for a peer that lags a

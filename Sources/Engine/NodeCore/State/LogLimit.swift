@@ -22,8 +22,8 @@ struct LogBound {
     var lacksDisksSince: Instant?
     /// The log is long, and this node fails to shorten it. Another leader might succeed.
     var isStuck = false
-    /// The log is longer than usual, for a peer of release 0.9.0 that is catching up.
-    var keepsLogForOldPeers = false
+    /// The log is longer than usual, for a peer that is catching up.
+    var keepsLogForCatchUp = false
 
     func isRefusedByLeader(now: Instant) -> Bool { self.refusedUntil.map { now < $0 } ?? false }
     func refusesWrites(now: Instant) -> Bool { self.closedAt != nil || self.isRefusedByLeader(now: now) }
@@ -42,7 +42,7 @@ struct LogBound {
 ///
 /// | log in memory | what happens |
 /// |---|---|
-/// | five eighths of the limit | writers are slowed, more and more (`WriteBrake`); what is kept for a peer of release 0.9.0 goes |
+/// | five eighths of the limit | writers are slowed, more and more (`WriteBrake`); what is kept for a peer that is catching up goes |
 /// | three quarters | a checkpoint is wanted, and one that no majority has confirmed counts after a moment; a leader whose disk takes no snapshots hands over |
 /// | seven eighths | writes are refused: here, and, where this node leads, everywhere |
 /// | the limit | only the entries that keep the group going are taken in; after a moment a snapshot is taken of what is applied, at no checkpoint |
@@ -70,7 +70,7 @@ final class LogLimit: CorePart {
     func refusesWrites(_ group: Entrance) -> Bool { group.bound.refusesWrites(now: self.now) }
 
     func superviseLog(of group: Group) {
-        if group.bound.keepsLogForOldPeers, !self.memory.hasRoomForOldPeers(group), group.isSound,
+        if group.bound.keepsLogForCatchUp, !self.memory.hasRoomForCatchUp(group), group.isSound,
             let mark = group.checkpoint.durable, mark.index <= group.appliedIndex
         {
             self.checkpoints.compactLog(of: group, at: mark)
