@@ -9,6 +9,8 @@ package struct RestoreJob {
     package var replaces = false
     /// Add the objects to the bucket, if it exists.
     package var merges = false
+    /// Without it, the cluster does not count as a new one.
+    package var origin: RestoreOrigin?
     /// Makes an ordinary backup of replayed spaces that cannot be installed. It is given their names in the archive.
     package var dump: (([String]) throws -> (sources: [RestoreSource], repository: Repository))?
     /// The spaces that `run` has restored, by their new names.
@@ -17,6 +19,7 @@ package struct RestoreJob {
     private var sources: [RestoreSource]
     private var users: UserExport?
     private let keepsCredentials: Bool
+    private var isIntoNewCluster = false
     private var repository: Repository
     private let cluster: ClusterClient
 
@@ -41,6 +44,7 @@ package struct RestoreJob {
             _ = try self.plan()
             for at in self.sources.indices { try self.check(at, progress) }
             plan = try self.plan()
+            self.isIntoNewCluster = try self.origin?.isRebuilt(as: self.cluster) ?? false
             restorer = try SpaceRestorer(from: self.repository, into: self.cluster, progress: progress, warn: warn)
         } catch { throw BackupError("\(error). Nothing was changed") }
         for warning in plan.warnings + self.sources.compactMap(\.warning) { warn(warning) }
@@ -129,15 +133,18 @@ package struct RestoreJob {
     private func carryOut(_ step: RestorePlan.Step, by restorer: SpaceRestorer) throws {
         let begun = self.restored + step.spaces.map(\.name)
         let later = self.sources.filter { $0.need.evicts && !begun.contains($0.name) }.reduce(0) { $0 + $1.need.memory }
-        let orders = step.spaces.flatMap { space in
+        let savedOrders = step.spaces.flatMap { space in
             self.sources.filter { $0.name == space.name }.map {
                 SpaceRestorer.Order(
                     source: $0, definition: space, keepsCredentials: self.keepsCredentials, laterMemory: later)
             }
         }
+        let orders = try savedOrders.map {
+            try restorer.withoutRevokedRoles($0, isIntoNewCluster: self.isIntoNewCluster)
+        }
         switch step {
-        case .create: try SpaceReplacement(orders.map(restorer.withoutRevokedRoles), by: restorer).create()
-        case .replace: try SpaceReplacement(orders.map(restorer.withoutRevokedRoles), by: restorer).run()
+        case .create: try SpaceReplacement(orders, by: restorer).create()
+        case .replace: try SpaceReplacement(orders, by: restorer).run()
         case .fillDefault: try restorer.fillDefault(orders[0], replaces: self.replaces)
         case .merge: try restorer.merge(orders[0], overwrites: self.replaces)
         }

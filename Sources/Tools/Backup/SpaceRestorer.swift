@@ -20,8 +20,6 @@ final class SpaceRestorer {
     /// In which nodes free the memory and the files of a dropped space.
     private static let freeingTime: UInt64 = 10_000_000_000
     private static let secondsForKeys: UInt64 = 15
-    /// From this version of PostgreSQL on, writers can create roles unless the space forbids it.
-    private static let firstVersionAllowingRoles = 16
 
     let cluster: ClusterClient
     /// False during a rolling upgrade.
@@ -207,19 +205,6 @@ final class SpaceRestorer {
         guard self.liveKeys[name] == nil else { return }
         self.warn(
             "\(name) does not answer, so it gets the S3 keys of the backup, including any that were revoked since")
-    }
-
-    /// The right to create roles stays revoked, if the live space has lost it since the backup. That holds for a copy too.
-    func withoutRevokedRoles(_ order: Order) throws -> Order {
-        let (name, wanted) = (order.definition.name, order.definition.settings)
-        let allowsRoles = wanted.allowsRoles ?? (wanted.postgresVersion ?? 0 >= Self.firstVersionAllowingRoles)
-        guard allowsRoles,
-            try self.space(named: order.source.space.definition.name)?.postgres?.allows_roles == false
-        else { return order }
-        self.warn("\(name) keeps --no-allow-roles, although its writers could create roles at that time")
-        var changed = order
-        changed.definition.settings.allowsRoles = false
-        return changed
     }
 
     /// The last moment at which an interruption costs nothing.

@@ -86,7 +86,7 @@ package struct Manifest: Codable, Sendable {
     }
 
     /// The spaces that the cluster had, saved or not.
-    var existing: [String] {
+    package var existing: [String] {
         self.spaces.map(\.definition.name) + (self.missing ?? []).map(\.name) + (self.excluded ?? [])
     }
 

@@ -16,6 +16,9 @@ package struct RestoreChoice {
     package private(set) var gaps: [String] = []
     private let name: BackupName
 
+    /// Of the cluster that has made the backup, if the backup records it.
+    package var history: HistoryName? { self.manifest.history(as: self.name) }
+
     /// Those that the restore reads.
     package var backups: [BackupName] { Set(self.sources.map(\.backup) + [self.name]).sorted { $0.id < $1.id } }
 

@@ -110,6 +110,64 @@ def test_a_whole_restore_does_not_give_back_the_right_to_create_roles(tmp_path):
         assert kintsugi("space", "list")["spaces"][-1]["postgres"]["allows_roles"] is False
 
 
+def allows_roles(kintsugi, name):
+    [space] = [space for space in kintsugi("space", "list")["spaces"] if space["name"] == name]
+    with StockRows(kintsugi, name).connect(PORT + 21) as session:
+        (can,) = session.execute("select rolcreaterole from pg_roles where rolname = 'kintsugi_owner'").fetchone()
+    assert can == space["postgres"]["allows_roles"]
+    return can
+
+
+def create_with_dangerous_roles(kintsugi, name):
+    kintsugi("space", "create", name, "--kind", "postgres", "--allow-roles")
+    if kintsugi("space", "list")["spaces"][-1]["postgres"]["version"] >= 16:
+        pytest.skip("the right to create roles is dangerous only on PostgreSQL 15")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", ["backup", "archive"])
+def test_a_dropped_space_comes_back_without_the_right_to_create_roles(tmp_path, key, source):
+    target = (tmp_path / "vault", *key)
+    with one_node(tmp_path / "k", PORT + 20) as kintsugi:
+        create_with_dangerous_roles(kintsugi, "shop")
+        if source == "backup":
+            kintsugi("backup", "create", *target)
+            chosen = ()
+        else:
+            kintsugi("backup", "schedule", *target, "--continuous")
+            archived(kintsugi, "shop")
+            chosen = ("--space", "shop", "--at", moment())
+        kintsugi("space", "alter", "shop", "--no-allow-roles")
+        kintsugi("space", "drop", "shop")
+        restored = kintsugi("backup", "restore", *target, *chosen)
+        assert not allows_roles(kintsugi, "shop")
+        assert any("`kintsugi space alter shop --allow-roles`" in warning for warning in restored["warnings"])
+        kintsugi("space", "alter", "shop", "--allow-roles")
+        assert allows_roles(kintsugi, "shop")
+
+
+@pytest.mark.long
+def test_only_a_new_cluster_gets_the_right_to_create_roles_from_a_backup(tmp_path):
+    with one_node(tmp_path / "old", PORT + 20) as old:
+        for name in ("shop", "blog"):
+            create_with_dangerous_roles(old, name)
+        old("backup", "create", tmp_path / "vault")
+    restore = ("backup", "restore", tmp_path / "vault", "--space")
+    with one_node(tmp_path / "new", PORT + 20) as new:
+        for name in ("shop", "blog"):
+            (warning,) = new(*restore, name)["warnings"]
+            assert f"`kintsugi space alter {name} --no-allow-roles`" in warning
+            assert allows_roles(new, name)
+        # The space that a copy replaces has a say too.
+        new("space", "create", "wiki", "--kind", "postgres")
+        new(*restore, "shop", "--as", "wiki", "--replace")
+        assert not allows_roles(new, "wiki")
+        # With a space of its own, the cluster is no longer new.
+        new("space", "drop", "blog")
+        new(*restore, "blog")
+        assert not allows_roles(new, "blog")
+
+
 def test_a_restore_does_not_give_back_the_right_to_create_roles(kintsugi, tmp_path, key):
     target = (tmp_path / "vault", *key)
     kintsugi("backup", "schedule", *target, "--continuous")

@@ -134,6 +134,7 @@ extension BackupCommand {
                 }
             }
             var job = self.job(sources, of: choice.manifest, from: repository, into: cluster)
+            job.origin = RestoreOrigin(of: choice)
             let failures = try origin.whileReading(choice.backups) {
                 try withInterruptibleProgress { try job.run(progress: $0, warn: warn) }
             }
@@ -173,6 +174,7 @@ extension BackupCommand {
             for at in sources.indices { sources[at].replayed = past.replay(of: sources[at].space) }
             var losses = past.losses + past.manifest.gaps
             var job = self.job(sources, of: past.manifest, from: past.repository, into: cluster)
+            job.origin = RestoreOrigin(of: reading.plan.archive)
             job.dump = { names in
                 let dump = try reading.dump(names)
                 losses += (dump.past.warnings + dump.manifest.gaps).filter { !past.losses.contains($0) }
