@@ -6,7 +6,7 @@ import Platform
 import Replication
 
 /// Proves that an archive restores: replays each space to its end, compares its checkpoints, serves it, and reads all of it.
-/// It looks for missing batches in the earlier periods.
+/// It also reads the newest bases, which that replay skips, and looks for missing batches in the earlier periods.
 package struct ArchiveTest {
     package struct Outcome {
         package var ends: [PastCluster.SpaceEnd] = []
@@ -46,8 +46,12 @@ package struct ArchiveTest {
         let repository = try self.target.open()
         for spaces in rounds(of: followed.filter { !$0.periods.isEmpty }, bytes: self.bytes) {
             let plan = ReplayPlan(testing: spaces, with: catalog, in: self.archive)
+            let backups = Set(plan.backups + plan.skippedBases.map(\.backup.name))
             do {
-                try self.target.whileReading(plan.backups) {
+                try self.target.whileReading(Array(backups)) {
+                    let damage = try plan.skippedBases.compactMap { try Self.damage(of: $0, in: repository, progress) }
+                    // Each round has the catalog.
+                    outcome.failures += damage.filter { !outcome.failures.contains($0) }
                     let node = try TemporaryNode(
                         plan, for: .test, from: repository, in: Scratch(in: parent), progress: progress)
                     let gaps = try node.backUp().manifest.gaps
@@ -68,6 +72,19 @@ package struct ArchiveTest {
         outcome.failures += holes.map(\.description) + (try self.archive.lostBases(in: repository))
         if let loss = self.archive.lostEnd { outcome.failures.append(loss) }
         return outcome
+    }
+
+    /// Reads every byte of the part's base. Returns a phrase if some are missing or corrupt.
+    private static func damage(
+        of part: ReplayPlan.Part, in repository: Repository, _ progress: @escaping BackupProgress
+    ) throws -> String? {
+        let name = part.chain.source.space
+        do {
+            try repository.verify(part.base.space) { try progress("checking \(name)", $0) }
+            return nil
+        } catch let error as BackupError where error.isDamage {
+            return "\(error), so the newest base of '\(name)' cannot be restored"
+        }
     }
 
     private func bytes(of space: SpacePeriods) -> Int {

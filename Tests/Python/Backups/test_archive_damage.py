@@ -104,6 +104,28 @@ def test_a_missing_batch_and_a_corrupt_chunk_are_found_and_the_present_is_stored
 
 
 @pytest.mark.long
+def test_the_replay_finds_a_damaged_newest_base_and_the_schedule_replaces_it(tmp_path, key):
+    target = (tmp_path / "vault", *key)
+    schedule = ("backup", "schedule", *target, "--continuous")
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        carts = Keys.create(kintsugi, "carts")
+        kintsugi(*schedule)
+        archived(kintsugi, "carts")
+        write(carts, [1])
+        kintsugi(*schedule)
+        base = eventually("the second base", lambda: kintsugi.status().get("last_written"))
+        archived(kintsugi, "carts")
+        kintsugi("backup", "verify", *target, "--replay")
+        (target[0] / f"packs/{base}.0").unlink()
+        assert "the newest base of 'carts'" in kintsugi.refusal("backup", "verify", *target, "--replay")
+        assert run("backup", "status", *kintsugi.flags)[0] == 1
+        eventually("a new base", lambda: kintsugi.status()["last_written"] != base)
+        archived(kintsugi, "carts")
+        kintsugi("backup", "restore", *target, "--space", "carts", "--at", "latest", "--as", "copy")
+        assert Keys(kintsugi, "copy").read(REDIS) == {1}
+
+
+@pytest.mark.long
 def test_a_recovered_cluster_prunes_no_corrupt_backup_of_the_lost_site(tmp_path, key):
     target = (tmp_path / "vault", *key)
     with one_node(tmp_path / "old", PORT) as kintsugi:

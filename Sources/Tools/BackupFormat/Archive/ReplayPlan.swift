@@ -48,6 +48,15 @@ package struct ReplayPlan {
     /// Those that the restore reads.
     package var backups: [BackupName] { Array(Set(self.parts.map(\.backup.name))) }
 
+    /// The bases that a restore of the same moment starts from, if this plan starts from earlier ones.
+    package var skippedBases: [Part] {
+        self.parts.compactMap { part in
+            let newest = self.bases(of: part.chain, until: part.limit).last
+            guard let newest, newest.part.base.time > part.base.base.time else { return nil }
+            return Part(part.chain, from: newest, until: part.limit)
+        }
+    }
+
     /// - Parameters:
     ///   - names: if empty, the spaces that existed at that moment.
     ///   - moment: nil for the end of each space.
@@ -112,11 +121,16 @@ package struct ReplayPlan {
     private mutating func add(_ space: SpacePeriods, until limit: WallTime?, skippingBases skipped: Int) {
         var streams: Set<StreamID> = []
         for chain in space.chains.reversed() where limit.map({ $0 <= chain.until }) ?? (chain.state == .open) {
-            let bases = self.archive.bases(of: chain).filter { $0.part.base.time <= limit ?? chain.until }
+            let bases = self.bases(of: chain, until: limit)
             guard let start = bases.dropLast(skipped).last ?? bases.first, streams.insert(chain.source.stream).inserted
             else { continue }
             self.parts.append(Part(chain, from: start, until: limit))
         }
+    }
+
+    /// Oldest first.
+    private func bases(of chain: Chain, until limit: WallTime?) -> [(backup: BaseBackup, part: BaseBackup.Part)] {
+        self.archive.bases(of: chain).filter { $0.part.base.time <= limit ?? chain.until }
     }
 
     package mutating func stop(_ at: Int, before index: UInt64) throws {
