@@ -14,8 +14,11 @@ extension ReplayPlan {
         }
         // A space that has a gap, was dropped or is no longer archived ends before the others.
         var apart = Set(self.spaces.count > 1 ? self.spaces.filter { !$0.isCurrent }.map(\.name) : [])
-        for at in open where open.count > 1 && !self.stopAtCommonPosition(at) {
-            apart.insert(self.parts[at].chain.source.space)
+        if open.count > 1 {
+            for at in open {
+                let endsWithOthers = self.stopAtCommonPosition(at)
+                if !endsWithOthers { apart.insert(self.parts[at].chain.source.space) }
+            }
         }
         let shortened = Set(open.filter { self.parts[$0].stop != nil }.map { self.parts[$0].chain.source.space })
         if !apart.isEmpty { self.caveats.append(Manifest.caveat(ofAnotherMoment: apart.sorted())) }
