@@ -64,26 +64,59 @@ extension Repository {
         let margin = 2 * Uploader.indexDistance
         let names = try self.batches(of: archive, from: first - min(first, margin)).filter { $0.number <= last }
         guard let latest = names.last, latest.number >= first else { return nil }
-        let contested = Uploader.firstContested(among: names.map(\.number)) ?? .max
-        var indexes: [ArchiveIndex] = []
-        var reach: [StreamID: UInt64] = [:]
+        let tail = try self.readTail(of: names, atMost: Int(8 * margin))
+        return ArchiveEnd(
+            index: Uploader.furthest(of: tail.reversed().compactMap(\.index)) ?? ArchiveIndex(),
+            batch: latest.number,
+            damage: try self.firstDamage(afterIndexIn: tail, of: archive),
+            reach: Dictionary(tail.flatMap(\.reach), uniquingKeysWith: max))
+    }
+
+    /// What one of the newest batches says about the archive's end.
+    private struct TailBatch {
+        let number: UInt64
+        var index: ArchiveIndex?
+        var reach: [(StreamID, UInt64)] = []
         var damage: BackupError?
-        var later = latest.number
-        for name in names.reversed().prefix(Int(8 * margin)) where indexes.isEmpty || name.number >= contested {
-            if indexes.isEmpty, later - name.number > 1, try self.lacks(name.number + 1, of: archive) {
-                damage = BackupError("batch \(name.number + 1) is missing", isDamage: true)
-            }
-            later = name.number
-            do {
-                let batch = try self.batch(name)
-                if let index = batch.index { indexes.insert(index, at: 0) }
-                reach.merge(batch.stretches.map { ($0.stream, $0.to.index) }, uniquingKeysWith: max)
-            } catch let error as BackupError where error.isDamage {
-                if indexes.isEmpty { damage = error }
-            }
+    }
+
+    /// Newest first. It goes back to the last index, and through all batches that two uploaders have contested.
+    private func readTail(of names: [BatchName], atMost count: Int) throws -> [TailBatch] {
+        let contested = Uploader.firstContested(among: names.map(\.number)) ?? .max
+        var tail: [TailBatch] = []
+        var hasIndex = false
+        for name in names.reversed().prefix(count) {
+            if hasIndex, name.number < contested { break }
+            let batch = try self.tailBatch(name)
+            tail.append(batch)
+            if batch.index != nil { hasIndex = true }
         }
-        let index = Uploader.furthest(of: indexes) ?? ArchiveIndex()
-        return ArchiveEnd(index: index, batch: latest.number, damage: damage, reach: reach)
+        return tail
+    }
+
+    private func tailBatch(_ name: BatchName) throws -> TailBatch {
+        do {
+            let batch = try self.batch(name)
+            let reach = batch.stretches.map { ($0.stream, $0.to.index) }
+            return TailBatch(number: name.number, index: batch.index, reach: reach)
+        } catch let error as BackupError where error.isDamage {
+            return TailBatch(number: name.number, damage: error)
+        }
+    }
+
+    /// The earliest batch after the last index that is corrupt or missing.
+    private func firstDamage(afterIndexIn tail: [TailBatch], of archive: HistoryName) throws -> BackupError? {
+        var damage: BackupError?
+        var later = tail.first?.number ?? 0
+        for batch in tail {
+            if later - batch.number > 1, try self.lacks(batch.number + 1, of: archive) {
+                damage = BackupError("batch \(batch.number + 1) is missing", isDamage: true)
+            }
+            if batch.index != nil { break }
+            damage = batch.damage ?? damage
+            later = batch.number
+        }
+        return damage
     }
 
     /// Lists again, because a listing can miss a batch that is stored meanwhile, and yet have the next.
