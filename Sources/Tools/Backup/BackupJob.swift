@@ -12,8 +12,8 @@ package typealias BackupProgress = (_ activity: String, _ bytes: Int) throws -> 
 package struct BackupJob {
     /// Of one space. Attempts that fail before they have read anything do not count.
     private static let maxAttempts = 3
-    /// So many dumps of a space give way to migrations, after the pinned one. The next keeps its locks, or an application
-    /// that always truncates a busy table would never be saved.
+    /// So many dumps of a space give way to migrations, after the pinned one. Each shows the primary which tables the next
+    /// should copy first and unlock. The last does not give way, or a space with a large such table would never be saved.
     private static let maxYields = 3
     /// Migrations come in series, and the next dump would be in the way of the next one.
     private static let secondsAfterYield = 5
@@ -177,7 +177,11 @@ package struct BackupJob {
                 try self.pauseAfterYield(of: space, progress)
                 watch.noteProgress()
             } catch let error as ClientError {
-                if watch.hasAttemptRead { attempts += 1 }
+                if watch.hasAttemptRead {
+                    attempts += 1
+                    // A new primary does not know which tables to copy first until a dump has given way.
+                    yields = 0
+                }
                 guard attempts < Self.maxAttempts, watch.allowsAnotherAttempt, self.cancellation() == nil else {
                     throw error
                 }

@@ -50,16 +50,17 @@ def test_a_migration_does_not_wait_for_the_backup_of_another_space(kintsugi, tmp
 def test_readers_do_not_queue_behind_migrations_during_a_backup(kintsugi, tmp_path):
     words = [BINARY, "backup", "create", tmp_path, "--space", "first", "--max-rate", "4mb", "--json", *kintsugi.flags]
     copying = "select from pg_stat_progress_copy"
-    locks = "select granted from pg_locks where relation = 'items'::regclass"
+    locks = "select granted from pg_locks where relation = %s::regclass"
     with connect(kintsugi, "first") as migrator, connect(kintsugi, "first") as reader, ThreadPoolExecutor() as pool:
         migrator.execute("create unlogged table filler as select repeat('x', 1000) from generate_series(1, 60000)")
+        migrator.execute("create table others ()")
         with subprocess.Popen(words, env=ENVIRONMENT, stdout=subprocess.PIPE) as backup:
             # The first gives way as the backup's pin, and the second as its copy of another moment.
-            for column in ("one", "two"):
+            for table in ("items", "others"):
                 eventually("the dump", lambda: reader.execute(copying).fetchall())
-                migration = pool.submit(migrator.execute, f"alter table items add column {column} int")
-                eventually("the migration's wait", lambda: (False,) in reader.execute(locks).fetchall())
-                reader.execute("table items")
+                migration = pool.submit(migrator.execute, f"alter table {table} add column added int")
+                eventually("the migration's wait", lambda t=table: (False,) in reader.execute(locks, [t]).fetchall())
+                reader.execute(f"table {table}")
                 migration.result()
             saved = json.loads(backup.communicate(timeout=2 * TIMEOUT)[0])
         migrator.execute("drop table filler")
@@ -67,7 +68,7 @@ def test_readers_do_not_queue_behind_migrations_during_a_backup(kintsugi, tmp_pa
     kintsugi("backup", "restore", tmp_path, "--id", saved["id"], "--space", "first", "--as", "migrated")
     with connect(kintsugi, "migrated") as restored:
         assert restored.execute("select count(*) from filler").fetchone() == (60000,)
-        restored.execute("select one, two from items")
+        restored.execute("select items.added, others.added from items, others")
 
 
 @pytest.mark.long

@@ -20,10 +20,13 @@ struct Archive {
     private static let sendLimit = Nanoseconds.seconds(660)
     private static let patienceForMoment = Nanoseconds.seconds(60)
     private static let pieceBytes = 32 << 10
-    /// The dump is uncompressed, so that backups share what has not changed. `pg_dump` waits 20 s for a table's lock.
-    /// Then it fails, and the backup is incomplete. While it waits for one lock it holds others, and would not notice
-    /// that the backup has ended.
-    private static let dumpOptions = ["--format=custom", "--compress=0", "--lock-wait-timeout=20s"]
+    /// A dump waits so long for a table's lock. Then it fails, and the backup is incomplete. While it waits for one lock
+    /// it holds others, and would not notice that the backup has ended.
+    static let secondsForLock = 20
+    /// A pin waits less, because the backup can do without it.
+    private static let secondsForLockOfPin = 2
+    /// The dump is uncompressed, so that backups share what has not changed.
+    private static let dumpOptions = ["--format=custom", "--compress=0", "--lock-wait-timeout=\(Self.secondsForLock)s"]
     private static let ready = PostgresMessage(kind: "Z", body: [UInt8(ascii: "I")])
 
     let space: PostgresSpace
@@ -67,9 +70,41 @@ struct Archive {
     private func dump(yielding: YieldingDump?) throws {
         try self.send(PostgresMessage(kind: "H", body: [0, 0, 0]))
         try self.send(self.header(in: AdminSession(self.space.directory.connect(), in: self.space)))
-        try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, applicationName: yielding?.name) { tool in
+        if let quiet = self.space.shared.value.quietTables {
+            try self.dumpBusyTablesFirst(quiet: quiet, yielding: yielding)
+        } else {
+            try self.tools.run("pg_dump", Self.dumpOptions, as: Role.superuser, applicationName: yielding?.name) {
+                try self.sendOutput(of: $0, yielding: yielding)
+            }
+        }
+        try self.endDump()
+    }
+
+    private func dumpBusyTablesFirst(quiet: Set<DumpTable>, yielding: YieldingDump?) throws {
+        let listener = try DumpListener(in: self.space.directory)
+        var order: BusyTablesFirst?
+        try self.tools.run(
+            "pg_dump", Self.dumpOptions, as: Role.superuser, port: listener.port, applicationName: yielding?.name
+        ) { tool in
+            let keepWaiting = within(Self.patienceForMoment, while: self.keepWaiting)
+            let session = try DumpSession(listener, of: self.space, keepWaiting)
+            let isWanted: @Sendable () -> Bool = { [gate] in gate.isOpen }
+            // The node knows the names of tables only in UTF-8, and a database can give its clients another encoding.
+            if try session.run("SHOW client_encoding", keepWaiting) == [["UTF8"]] {
+                order = try BusyTablesFirst(in: session, of: self.space, quiet: quiet, keepWaiting) {
+                    yielding?.noteProgress()
+                }
+                try order?.resume(while: isWanted)
+            } else {
+                try session.resume(while: isWanted)
+            }
             try self.sendOutput(of: tool, yielding: yielding)
         }
+        try order?.checkSpoolWasUsed()
+    }
+
+    private func endDump() throws {
+        self.space.shared.quietly { $0.quietTables = nil }
         try self.send(PostgresMessage(kind: "c", body: []))
     }
 
@@ -82,6 +117,8 @@ struct Archive {
         ) { tool in
             let keepWaiting = within(Self.patienceForMoment, while: self.keepWaiting)
             let session = try DumpSession(listener, of: self.space, keepWaiting)
+            let tables = try DumpTable.all(in: session.observer)
+            try session.lock(tables, waitingSeconds: Self.secondsForLockOfPin, keepWaiting)
             try self.send(Self.ready)
             guard try self.client.readMessage(keepWaiting).body == PostgresMessage.strings(["DUMP"]) else {
                 throw Failure("PIN is followed by DUMP")
@@ -97,7 +134,7 @@ struct Archive {
             try self.send(header + first)
             try self.sendOutput(of: tool, yielding: yielding)
         }
-        try self.send(PostgresMessage(kind: "c", body: []))
+        try self.endDump()
     }
 
     private func header(in session: AdminSession) throws -> [UInt8] {

@@ -5,8 +5,8 @@ import PostgresMessages
 import PostgresRelay
 import Replication
 
-/// The session of a `pg_dump` that is to read a backup's moment. The node stands between it and the server, and stops it at the
-/// beginning of its transaction to take its locks, and later its snapshot.
+/// The session of a `pg_dump` that is to read a backup's moment, or `BusyTablesFirst`. The node stands between it and the
+/// server, and stops it at the beginning of its transaction to take its locks, and later its snapshot.
 ///
 /// By itself `pg_dump` locks after its snapshot, and a table that is truncated in between seems empty. Another session cannot
 /// take the locks for it:
@@ -17,29 +17,34 @@ final class DumpSession: @unchecked Sendable {
     // @unchecked: after `resume`, only the thread that it starts uses the two wires.
 
     private static let lastSetup = Array("SET TRANSACTION ISOLATION LEVEL".utf8)
-    private static let ofTables = "FROM pg_class WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND oid >= 16384"
 
     /// Sees the snapshot between `importSnapshot` and `checkTables`.
     let observer: AdminSession
-    private let tool: Wire
-    private let server: Wire
+    let tool: Wire
+    let server: Wire
     /// The replies that `pg_dump` waits for.
     private var withheld: [UInt8] = []
     private var snapshot = ""
 
-    /// Returns when the session has its locks.
+    /// Returns when the transaction has begun.
     init(_ listener: DumpListener, of space: PostgresSpace, _ keepWaiting: KeepWaiting) throws {
         self.observer = try AdminSession(space.directory.connect(), in: space)
         self.server = try space.directory.connect()
         self.tool = try listener.accept(keepWaiting)
         try self.observer.run("SET idle_in_transaction_session_timeout = 0")
         try self.passSetup(keepWaiting)
-        try self.lockTables(keepWaiting)
+    }
+
+    /// Neither `SET` nor `LOCK` takes a snapshot.
+    func lock(_ tables: [DumpTable], waitingSeconds: Int, _ keepWaiting: KeepWaiting) throws {
+        guard !tables.isEmpty else { return }
+        let lock = "LOCK TABLE \(tables.map { "ONLY \($0.name)" }.joined(separator: ", ")) IN ACCESS SHARE MODE"
+        try self.run("SET LOCAL lock_timeout = '\(waitingSeconds)s'; \(lock); SET LOCAL lock_timeout = 0", keepWaiting)
     }
 
     /// The first query of a transaction does that.
     func takeSnapshot(_ keepWaiting: KeepWaiting) throws {
-        guard let name = try self.run("SELECT pg_catalog.pg_export_snapshot()", keepWaiting).first else {
+        guard let name = try self.run("SELECT pg_catalog.pg_export_snapshot()", keepWaiting).first?.first else {
             throw Failure("PostgreSQL exported no snapshot")
         }
         self.snapshot = name
@@ -51,11 +56,23 @@ final class DumpSession: @unchecked Sendable {
     }
 
     /// Lets `pg_dump` go on, until it or the server closes the connection.
-    func resume(while isWanted: @escaping @Sendable () -> Bool) throws {
+    ///
+    /// - Parameter answer: sees each request while the server is idle, and returns true if it has answered that itself.
+    func resume(
+        while isWanted: @escaping @Sendable () -> Bool, answer: (@Sendable (PostgresMessage) throws -> Bool)? = nil
+    ) throws {
         try self.tool.send(self.withheld)
         let thread = JoinableThread()
         thread.start(name: "pg-dump") {
-            Relay(client: self.tool, server: self.server, isWanted: isWanted).run()
+            var relay = Relay(client: self.tool, server: self.server, isWanted: isWanted)
+            if let answer {
+                relay.onRequest = { bytes in
+                    self.tool.putBack(bytes[...])
+                    let request = try self.tool.readMessage(isWanted)
+                    bytes = try answer(request) ? [] : request.bytes
+                }
+            }
+            relay.run()
             // Others still hold this session, and `pg_dump` would go on waiting for a backend that has ended.
             shutdown(self.tool.socket, Int32(SHUT_RDWR))
         }
@@ -64,10 +81,14 @@ final class DumpSession: @unchecked Sendable {
 
     /// Once `pg_dump` has taken its own locks. Only those protect a table that was created just before the snapshot.
     func checkTables() throws {
-        let query = "SELECT oid, relfilenode, relnamespace, relname \(Self.ofTables)"
-        let saved = try self.observer.rows(of: query)
+        let saved = try DumpTable.all(in: self.observer)
         try self.observer.run("COMMIT")
-        guard Set(try self.observer.rows(of: query)).isSuperset(of: saved) else {
+        try self.checkAreUnchanged(saved)
+    }
+
+    /// - Parameter saved: the tables as the snapshot has them.
+    func checkAreUnchanged(_ saved: [DumpTable]) throws {
+        guard Set(try DumpTable.all(in: self.observer)).isSuperset(of: saved) else {
             throw Failure("a table was truncated, rewritten or renamed before the dump had locked it")
         }
     }
@@ -85,18 +106,11 @@ final class DumpSession: @unchecked Sendable {
         }
     }
 
-    /// Neither `SET` nor `LOCK` takes a snapshot.
-    private func lockTables(_ keepWaiting: KeepWaiting) throws {
-        let tables = try self.observer.rows(of: "SELECT oid::regclass \(Self.ofTables) ORDER BY oid").joined()
-        guard !tables.isEmpty else { return }
-        let lock = "LOCK TABLE \(tables.map { "ONLY \($0)" }.joined(separator: ", ")) IN ACCESS SHARE MODE"
-        _ = try self.run("SET LOCAL lock_timeout = '2s'; \(lock); SET LOCAL lock_timeout = 0", keepWaiting)
-    }
-
-    /// Returns the last row.
-    private func run(_ sql: String, _ keepWaiting: KeepWaiting) throws -> [String] {
+    /// Returns the rows.
+    @discardableResult
+    func run(_ sql: String, _ keepWaiting: KeepWaiting) throws -> [[String]] {
         let query = PostgresMessage(kind: "Q", body: PostgresMessage.strings([sql]))
-        return try self.exchange(query.bytes, keepWaiting).last { $0.kind == "D" }?.body[...].columns ?? []
+        return try self.exchange(query.bytes, keepWaiting).filter { $0.kind == "D" }.map { $0.body[...].columns }
     }
 
     /// Returns the replies up to `ReadyForQuery`.

@@ -37,6 +37,8 @@ final class PostgresSpace: Sendable {
         /// Consumers' replication connections.
         var streams = 0
         var isRestoring = false
+        /// Nil unless a `YieldingDump` has given way since the last complete dump. No statement has waited for these.
+        var quietTables: Set<DumpTable>?
         /// A client has read from this node's standby since it was last fenced.
         var hasStandbyClients = false
 

@@ -3,7 +3,8 @@ import Platform
 import PostgresAccess
 import Replication
 
-/// Ends a backup's `pg_dump` when its locks keep an application waiting. The backup then copies the space again.
+/// Ends a backup's `pg_dump` when its locks keep an application waiting. The backup then copies the space again,
+/// with its `BusyTablesFirst`.
 ///
 /// 1. A migration waits for the lock that the dump has on its table.
 /// 2. Every reader of that table queues behind the migration, for as long as the dump takes.
@@ -48,9 +49,9 @@ final class YieldingDump: Sendable {
         var session: AdminSession?
         while self.state.wait(atMost: Self.interval, for: { $0.isOver ? true : nil }) == nil {
             do {
-                let sql = try session ?? AdminSession(space.directory.connect())
+                let sql = try session ?? AdminSession(space.directory.connect(), in: space)
                 session = sql
-                try self.giveWayIfNeeded(sql)
+                try self.giveWayIfNeeded(sql, in: space)
             } catch {
                 // The next look has a new session.
                 session = nil
@@ -58,7 +59,7 @@ final class YieldingDump: Sendable {
         }
     }
 
-    private func giveWayIfNeeded(_ sql: AdminSession) throws {
+    private func giveWayIfNeeded(_ sql: AdminSession, in space: PostgresSpace) throws {
         let isStill = Instant.now - self.state.value.progressedAt >= Self.standstill
         let backend =
             "FROM pg_stat_activity d WHERE usename = '\(Role.superuser)' AND application_name = '\(self.name)'"
@@ -69,7 +70,15 @@ final class YieldingDump: Sendable {
                 AND queued.waitstart < clock_timestamp() - interval '\(Self.patienceOfQueue)')))
             """
         guard try !sql.run(isInTheWay).isEmpty else { return }
+        try self.noteQuietTables(sql, in: space)
         self.state.quietly { $0.hasGivenWay = true }
         try sql.run("SELECT pg_terminate_backend(pid) \(backend)")
+    }
+
+    /// The waiting transaction may go on to truncate or replace other tables. Those then no longer equal the ones noted.
+    private func noteQuietTables(_ sql: AdminSession, in space: PostgresSpace) throws {
+        let wanted = Set(try sql.rows(of: "SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock'").joined())
+        let quiet = Set(try DumpTable.all(in: sql).filter { !wanted.contains($0.oid) })
+        space.shared.quietly { $0.quietTables = quiet.intersection($0.quietTables ?? quiet) }
     }
 }
