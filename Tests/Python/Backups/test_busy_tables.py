@@ -1,7 +1,10 @@
 """A backup of an application that keeps emptying and filling tables which it also reads."""
 
+import os
+import signal
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -117,3 +120,14 @@ def test_a_failover_during_the_copy_changes_nothing_of_that(tmp_path):
                 eventually("a dump that has unlocked the busy tables", lambda: session.execute(locks).fetchall())
             cluster.kill(primary)
     assert_is_of_one_snapshot(tmp_path)
+
+
+def test_a_pinned_dump_that_fails_within_a_table_is_repeated_at_once(tmp_path):
+    copying = "select pid from pg_stat_progress_copy"
+    with one_node(tmp_path / "k", PORT) as kintsugi:
+        create(kintsugi, PORT + 1)
+        with backup(kintsugi, tmp_path / "vault"), connect(PORT + 1) as session:
+            (backend,) = eventually("the copy", lambda: session.execute(copying).fetchone())
+            # By then it has come to `filler`, whose `COPY` the signal cancels.
+            time.sleep(2)
+            os.kill(backend, signal.SIGINT)

@@ -155,6 +155,8 @@ final class DumpListener {
         }
         let connection = Glibc.accept(self.socket, nil, nil)
         guard connection >= 0 else { throw Failure(call: "accept") }
+        // A `pg_dump` whose `COPY` has failed connects again to cancel it, and would wait forever for an answer.
+        shutdown(self.socket, Int32(SHUT_RDWR))
         return Wire(socket: connection)
     }
 }
