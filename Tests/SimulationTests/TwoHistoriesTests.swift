@@ -113,6 +113,33 @@ struct TwoHistoriesTests {
         #expect(cluster.member(3) == self.late)
     }
 
+    /// Node 5 has never stopped, so its run is proven. It remembers a run that node 1's restored disk lacks.
+    @Test func anEmptyDiskLearnsNothingFromANodeThatWasCutOff() {
+        let cluster = CoreCluster(5)
+        cluster.start(1, 2, 3, 4, 5)
+        #expect(cluster.run(.seconds(10)) { cluster.isReady(1, 2, 3, 4, 5) })
+        cluster.run(.seconds(2))
+        let snapshots = cluster.disks
+        cluster.stop(1)
+        cluster.start(1)
+        cluster.run(.seconds(4))
+        cluster.reach = [[1, 2, 3], [4, 5]]
+        cluster.stop(1, 2, 3, 4)
+        for node: UInt32 in [1, 2, 3] { cluster.disks[node] = snapshots[node] }
+        cluster.wipe(4)
+        cluster.start(1, 2, 3, 4)
+        #expect(cluster.run(.seconds(10)) { cluster.isReady(1, 2, 3) })
+        cluster.submit(1, set: "served", "served", client: 1)
+        cluster.run(.seconds(4))
+
+        cluster.reach = [[1, 2, 3, 4, 5]]
+        cluster.run(.seconds(2))
+        #expect(cluster.run(.seconds(20)) { cluster.isReady(1, 2, 3, 4, 5) })
+        #expect([1, 2, 3].allSatisfy { cluster.disks[$0]!.lost.isEmpty })
+        #expect(cluster.disks[5]!.lost == [cluster.founders[4]])
+        #expect(cluster.value(1, "served").contains("served"))
+    }
+
     /// Two disks return late, and the first is already empty when the second starts.
     @Test(arguments: Strategy.allCases) func anEmptyDiskCarriesNothingBetweenHistories(strategy: Strategy) throws {
         let token = "0+strategy=\(strategy.name)+nodes=5+workload=writes+faults=late-disk+ticks=600"

@@ -205,7 +205,9 @@ package final class DiskProof: CorePart {
         for at in self.roster.peers.indices where self.roster.peers[at].isConnected {
             // Until the peer's landmarks have arrived, it may be of another history, and must not be told of runs.
             guard !self.roster.peers[at].owesGreeting else { continue }
-            if self.roster.peers[at].lacksHistory, self.mayBeOfAnotherHistory { continue }
+            // An empty disk under an old name has to find out that it is lost. It passes nothing on.
+            let isNewcomer = self.roster.peers[at].lacksHistory && !self.roster.peers[at].isStale
+            if isNewcomer, self.mayBeOfAnotherHistory { continue }
             guard let owed = self.roster.peers[at].owesVersion, owed <= self.runMemory.durableVersion else { continue }
             self.roster.peers[at].owesVersion = nil
             var runs = self.runMemory.durable
@@ -217,16 +219,21 @@ package final class DiskProof: CorePart {
         if let write = self.runMemory.takeWrite(now: self.now) { self.effects.peerRuns = write }
     }
 
-    /// Whether this node has a history that the others have yet to accept. It then tells an empty disk nothing, because
-    /// that would pass it on:
+    /// Whether this node has a history, and reaches no majority that accepts it. It then tells an empty disk nothing,
+    /// because that would pass it on:
     ///
-    /// 1. A, B and C are restored from snapshots, and serve. D returns late, and sets its disk aside.
-    /// 2. E returns late too, and remembers a run of A from after the snapshots. A, B and C do not listen to it.
-    /// 3. D's new disk would learn of that run, and tell A, which would stop serving for good.
+    /// 1. A, B and C are restored from snapshots, and serve. D gets an empty disk.
+    /// 2. E was down or cut off, and remembers a run of A from after the snapshots. A, B and C do not listen to it.
+    /// 3. D would learn of that run, and tell A, which would stop serving for good.
     private var mayBeOfAnotherHistory: Bool {
-        guard !self.identity.isProven, self.rollback == nil, self.system.landmarks.last != nil else { return false }
-        // After most disks were replaced, no majority can note this run until the empty ones have been told.
-        return !self.roster.peers.allSatisfy { $0.isIntroduced || $0.lacksHistory }
+        guard self.rollback == nil, self.system.landmarks.last != nil else { return false }
+        // A process that was frozen has yet to notice that its connections have ended.
+        guard !self.roster.presence.wasAway(now: self.now) else { return true }
+        // A peer of another history is never introduced, because its runs are ignored.
+        let reached = self.roster.peers.filter { $0.isConnected && !$0.isUnreachable }
+        let accepting = reached.filter { $0.isIntroduced || $0.lacksHistory }.map(\.member.node)
+        let me = self.configuration.me.node
+        return !Quorum.decides(self.table.systemMembers) { $0.node == me || accepting.contains($0.node) }
     }
 
     /// Declares this run proven once enough peers have noted it. Majorities are those of the system group's voters,
