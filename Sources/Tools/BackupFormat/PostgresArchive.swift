@@ -3,13 +3,19 @@ import PostgresAccess
 /// What a restore compares of two archives in `pg_dump`'s custom format. Values are left out, because their text
 /// depends on the server's version and time zone.
 package struct PostgresArchive: Equatable {
+    /// A schema and a name in it.
+    private typealias TableName = [[UInt8]]
+
     private static let tableBlock: UInt8 = 1
     private static let largeObjectsBlock: UInt8 = 3
 
     /// The major version of the server that was dumped.
     package private(set) var version: Int?
-    /// For each table, by its schema and name: the lines of its `COPY`, which are its rows and a fixed ending.
-    private var lines: [[[UInt8]]: Int] = [:]
+    /// For each table: the lines of its `COPY`, which are its rows and a fixed ending.
+    private var lines: [TableName: Int] = [:]
+    /// For a partition whose rows are loaded through its root: that root. An enum's hash depends on its OIDs, so a
+    /// restore can put such rows into other partitions.
+    private var roots: [TableName: [UInt8]] = [:]
     private var largeObjectBytes: [Int: Int] = [:]
     /// Those that are `NOT VALID`, such as `CHECK CONSTRAINT public.bookings in_future`.
     package private(set) var unvalidatedConstraints: Set<String> = []
@@ -22,9 +28,11 @@ package struct PostgresArchive: Equatable {
             var dump = try DumpReader(reading: next)
             guard dump.isKnown else { return nil }
             self.version = dump.serverVersion
-            var names: [Int: [[UInt8]]] = [:]
+            var names: [Int: TableName] = [:]
             while let entry = try dump.nextEntry() {
-                if entry.hasData { names[entry.id] = [entry.schema ?? [], entry.name ?? []] }
+                let name = [entry.schema ?? [], entry.name ?? []]
+                if entry.hasData { names[entry.id] = name }
+                if let root = entry.loadedThrough { self.roots[name] = root }
                 if entry.isUnvalidatedConstraint { self.unvalidatedConstraints.insert(entry.title) }
             }
             while try dump.input.hasMore() { try self.readBlock(of: &dump.input, names: names) }
@@ -33,7 +41,7 @@ package struct PostgresArchive: Equatable {
         }
     }
 
-    private mutating func readBlock(of input: inout DumpInput, names: [Int: [[UInt8]]]) throws {
+    private mutating func readBlock(of input: inout DumpInput, names: [Int: TableName]) throws {
         let kind = try input.byte()
         guard let name = names[try input.integer()] else { throw DumpInput.Malformed() }
         switch kind {
@@ -53,10 +61,18 @@ package struct PostgresArchive: Equatable {
 
     /// The first thing that `restored` does not have as this archive has it.
     package func difference(from restored: PostgresArchive) -> String? {
-        let tables = self.lines.filter { restored.lines[$0.key] != $0.value }.keys.map { name in
+        let groups = Dictionary(grouping: self.lines.keys) { name in self.roots[name].map { [$0] } ?? name }
+        let differing = groups.values.filter { self.lineCount(of: $0) != restored.lineCount(of: $0) }
+        let tables = differing.joined().map { name in
             name.map { String(decoding: $0, as: UTF8.self) }.joined(separator: ".")
         }
         if let table = tables.min() { return "the table \(table) is missing, or has another number of rows" }
         return self.largeObjectBytes == restored.largeObjectBytes ? nil : "the large objects differ"
+    }
+
+    /// Nil if one of the tables is missing.
+    private func lineCount(of tables: [TableName]) -> Int? {
+        let counts = tables.compactMap { self.lines[$0] }
+        return counts.count == tables.count ? counts.reduce(0, +) : nil
     }
 }

@@ -183,6 +183,27 @@ def test_a_constraint_that_old_rows_fail_becomes_not_valid(kintsugi, tmp_path):
             sql.execute("insert into parts values (1)")
 
 
+def test_rows_may_come_back_in_other_partitions_of_a_hash(kintsugi, tmp_path):
+    kintsugi("space", "create", "shop", "--kind", "postgres")
+    rows = "select mood::text, number from moods order by 1, 2"
+    spread = "select tableoid::regclass::text, count(*) from moods group by 1 order by 1"
+    with Space(kintsugi, "shop").sql() as sql:
+        # The hash of an enum depends on its OIDs. These tables take some, which the restored space will not skip.
+        sql.execute("create table dropped (); drop table dropped;" * 100)
+        sql.execute("create type mood as enum ('a', 'b', 'c', 'd', 'e', 'f', 'g')")
+        sql.execute("create table moods (mood mood, number int) partition by hash (mood)")
+        for rest in range(4):
+            sql.execute(f"create table moods{rest} partition of moods for values with (modulus 4, remainder {rest})")
+        sql.execute("""insert into moods select mood, generate_series(1, 1 << place::int)
+            from unnest(enum_range(null::mood)) with ordinality as listed (mood, place)""")
+        saved, saved_spread = sql.execute(rows).fetchall(), sql.execute(spread).fetchall()
+    kintsugi("backup", "create", tmp_path / "b")
+    kintsugi("backup", "restore", tmp_path / "b", "--space", "shop", "--replace")
+    with Space(kintsugi, "shop").sql() as sql:
+        assert sql.execute(rows).fetchall() == saved
+        assert sql.execute(spread).fetchall() != saved_spread
+
+
 def test_the_past_lets_any_table_be_dumped_and_evicts_nothing(kintsugi, target):
     StockRows.create(kintsugi, "shop")
     password = kintsugi("user", "add", "web", "--space", "shop", "--can", "write")["password"]

@@ -32,6 +32,13 @@ package struct DumpEntry {
         return self.kind.hasSuffix("CONSTRAINT") && self.definition?.suffix(end.count).elementsEqual(end) == true
     }
 
+    /// Of a partition's rows: the table through which `pg_restore` loads them, if that is not the partition itself.
+    package var loadedThrough: [UInt8]? {
+        let remark = "-- load via partition root ".utf8
+        guard self.hasData, let definition, definition.starts(with: remark) else { return nil }
+        return Array(definition.dropFirst(remark.count))
+    }
+
     var isGrantInCatalog: Bool { self.kind == "ACL" && self.schema == Array("pg_catalog".utf8) }
 
     func isGrant(onOneOf functions: [String]) -> Bool {
