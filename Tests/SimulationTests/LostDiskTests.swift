@@ -25,6 +25,29 @@ import Testing
         return cluster
     }
 
+    /// A node that is far behind asks for a space, and names a disk that the catalog's leader has since replaced.
+    @Test(arguments: [Strategy.inSync, .primaryBackup])
+    func theCatalogsLeaderTakesItsOwnFormerDisksPlace(strategy: Strategy) throws {
+        let cluster = self.led(3, by: 1)
+        cluster.stop(2)
+        cluster.wipe(2)
+        cluster.start(2)
+        try #require(cluster.run(.seconds(5)) { cluster.member(2) != cluster.founders[1] })
+        try #require(cluster.run(.seconds(20)) { cluster.voters(1, .system) == cluster.members(1, 2, 3) })
+        cluster.run(.seconds(3))
+        _ = cluster.cores[1]!.table.transfer(.system, to: NodeID(2))
+        try #require(cluster.run(.seconds(5)) { cluster.leaders(.system) == [2] })
+
+        var wish = SpaceTable.Wish(name: "carts", kind: .cache, members: cluster.founders)
+        wish.strategy = strategy
+        cluster.submit(.write, 1, CatalogCommand.create(wish).encoded(), 1, to: .system)
+        cluster.run(.seconds(5))
+        let carts = try #require(cluster.cores[1]?.spaces.first { $0.name == "carts" }).group.id
+        let primary = try #require(cluster.leaders(carts).first)
+        #expect(cluster.voters(primary, carts) == cluster.members(1, 2, 3))
+        #expect(cluster.isReady(1, 2, 3))
+    }
+
     /// The worked example of openraft's FAQ ("What will happen when data gets lost?").
     ///
     /// 1. Of five nodes 1, 2 and 3 have a write; it is committed and acknowledged. 4 and 5 do not have it.

@@ -100,10 +100,8 @@ final class Appointer: CorePart {
     private func decision(about record: GroupRecord, of id: GroupID) -> GroupRecord.Change? {
         for copy in record.copies {
             // A node that has come back with a new disk gets its old disk's place in the record.
-            guard let peer = self.roster.peers.first(where: { $0.member.node == copy.node }) else { continue }
-            let hasNewDisk = peer.member != copy
-            guard hasNewDisk, self.proof.mayJoin(peer), !record.copies.contains(peer.member) else { continue }
-            return .replace(copy, by: peer.member)
+            guard let disk = self.usableDisk(of: copy.node), !record.copies.contains(disk) else { continue }
+            return .replace(copy, by: disk)
         }
         if let primary = record.primary, !self.isGone(primary), !self.isCutOff(primary, of: record, id) {
             return self.copiesChange(by: record, of: id)
@@ -123,6 +121,13 @@ final class Appointer: CorePart {
             guard self.standings(of: id, in: record.term).waited >= self.patienceForStanding else { return nil }
         }
         return .appoint(next, lost: record.counting.filter(self.isLost))
+    }
+
+    /// The node's present disk, if it may get a copy. This node is among them, because a new space can name its former
+    /// disk. A cluster of this node alone has an `inheritance` instead.
+    private func usableDisk(of node: NodeID) -> MemberID? {
+        if node == self.configuration.me.node { return self.table.isAlone ? nil : self.configuration.me }
+        return self.roster.peers.first { $0.member.node == node && self.proof.mayJoin($0) }?.member
     }
 
     /// Whether the copies' logs must be compared before a primary is appointed. Any in-sync replica has all
