@@ -72,6 +72,8 @@ struct CampaignTests {
         "56100065+reads=lease+ticks=400+workload=locks+faults=nodes",
         "22+faults=nodes",
         "30+faults=nodes",
+        // Both peers took a restored node's previous process for its rival, and it ended.
+        "950492+ticks=200+faults=rollbacks",
         // A request waited through two pauses, and the ledger had only the second.
         "1+strategy=primary-backup+ticks=2000+workload=writes+faults=ambushes,every=100",
     ]) func runsThatOnceFailed(token: String) throws {

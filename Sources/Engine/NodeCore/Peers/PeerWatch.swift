@@ -469,6 +469,7 @@ extension PeerWatch {
         let count = self.roster.peers.count(where: { peer in
             peer.refusedUsAt.map { self.now - $0 < Self.memory } ?? false
         })
+        guard self.now - self.turn.startedAt >= Self.beliefInPredecessor else { return }
         // With a single peer there is no majority of the others, so the refusal by all peers counts too.
         if self.proof.identity.isProven, self.roster.presence.wasAway(now: self.now),
             count * 2 > self.roster.peers.count + 1 || count == self.roster.peers.count
@@ -478,4 +479,7 @@ extension PeerWatch {
     }
 
     private static let memory = Nanoseconds.seconds(3)
+    /// For so long after a start, peers can still vouch for the previous process (`Peer.isThere`, and `freshness`). A
+    /// process that has really been replaced is refused again afterwards.
+    private static let beliefInPredecessor = Nanoseconds.seconds(2)
 }
