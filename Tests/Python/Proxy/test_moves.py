@@ -187,6 +187,25 @@ def test_primary_backup_closes_nobody_if_no_write_is_lost(cluster, proxy):
 
 
 @pytest.mark.long
+def test_a_client_leaves_a_node_that_has_no_copy_of_shards_with_different_primaries(cluster, proxy):
+    created = space(cluster, "create spread --strategy primary-backup --copies 2 --shards 6")
+    node = leader(cluster, "spread")
+    elsewhere = [shard for shard in created["shards"] if node not in shard["wanted"]]
+    for shard, primary in zip(elsewhere, elsewhere[0]["wanted"], strict=True):
+        cluster.ask("transfer", "--group", shard["name"], "--to", str(primary))
+    client = proxy.client(db=created["number"])
+    assert settle(cluster, client, "spread") == node
+    keys = [f"key:{number}" for number in range(100)]
+    client.mset(dict.fromkeys(keys, "value"))
+
+    def read_all():
+        assert client.mget(keys) == [b"value"] * len(keys)
+
+    read_all()
+    strike(cluster, "stop", node, read_all)
+
+
+@pytest.mark.long
 def test_a_lost_write_closes_only_those_who_may_have_seen_it(cluster, proxy):
     created = space(cluster, "create locks --strategy primary-backup --copies 2")
     idle, witness = proxy.client(db=created["number"]), proxy.client(db=created["number"])

@@ -133,15 +133,18 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
     private func markSpace(after seen: [ShardPosition], _ core: NodeCore) {
         guard let mark = self.cache.mark(at: core) else { return self.close() }
         let judged = self.options.bug == .movesDespiteLoss ? [] : seen
-        let fates = judged.map { core.fate(of: $0.entry, in: $0.shard) }
-        guard !fates.contains(.lost) else {
+        let shown = self.cache.losablePositions(at: core)
+        switch HistoryVerdict(seen: judged, shown: shown, fate: { core.fate(of: $0.entry, in: $0.shard) }) {
+        case .lost:
             self.world.counts.proxy.lostHistories += 1
             return self.turnClientAway()
+        case .unknown(let frames):
+            if !frames.isEmpty { self.send(frames) }
+            return self.close()
+        case .kept: break
         }
-        guard !fates.contains(.unknown) else { return self.close() }
         self.connection.history.enter(self.cache.group, breaks: self.cache.breaks(at: core))
-        let isExact = self.cache.losablePositions(at: core).allSatisfy { $0.entry.index != .max }
-        if !fates.isEmpty, isExact { self.show([]) }
+        if !judged.isEmpty, shown.allSatisfy(\.isExact) { self.show([]) }
         self.send(Array("+\(mark.text)\r\n".utf8))
     }
 
