@@ -76,6 +76,10 @@ struct CampaignTests {
         "950492+ticks=200+faults=rollbacks",
         // A request waited through two pauses, and the ledger had only the second.
         "1+strategy=primary-backup+ticks=2000+workload=writes+faults=ambushes,every=100",
+        // A removed node was discovered anew just before it ended, and one node missed it for ever.
+        "1799600001252+reads=lease+ticks=400+faults=nodes+archive=failing",
+        // No single node could vouch for the two shards that a client had read through a node without copies.
+        "10+nodes=4+strategy=primary-backup+workload=proxied-shards",
     ]) func runsThatOnceFailed(token: String) throws {
         _ = try World.run(SimulationOptions(token: token))
     }

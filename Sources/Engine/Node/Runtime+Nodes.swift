@@ -62,6 +62,7 @@ extension Runtime {
 
     /// Nodes with the cluster's key that this one has not heard of: as they joined while it was away.
     func meetStrangers() {
+        self.dropForgottenStrangers()
         let strangers = self.heartbeats.takeStrangers().sorted { $0.key < $1.key }
         for (member, address) in strangers {
             guard !self.core.roster.isKnown(member.node), let host = address.ipAddress, let port = address.port else {
@@ -72,6 +73,14 @@ extension Runtime {
             self.strangers.append(PeerAddress(member: member, host: host, port: port))
             self.followAddresses()
         }
+    }
+
+    /// Stops dialing the strangers that the core has forgotten. One that returns is met anew.
+    private func dropForgottenStrangers() {
+        let known = self.strangers.filter { self.core.roster.isKnown($0.member.node) }
+        guard known.count < self.strangers.count else { return }
+        self.strangers = known
+        self.followAddresses()
     }
 
     /// This node was removed, and no vote of it counts.

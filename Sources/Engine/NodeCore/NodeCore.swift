@@ -195,6 +195,7 @@ package final class NodeCore: CorePart {
         self.eligibility.superviseEligibility()
         self.state.scrub.superviseRot()
         self.proof.considerPatience()
+        self.proof.forgetEndedStrangers()
         self.control.changer.considerRetirements()
         self.control.changer.considerOwnLeave()
         self.control.placer.considerSpares()

@@ -341,6 +341,18 @@ package final class DiskProof: CorePart {
         self.roster.peers.sort { $0.member.node < $1.member.node }
     }
 
+    /// Forgets the discovered peers that have ended without sending a register that names them. A removed node can be
+    /// discovered before its disk is retired, and would otherwise be missed for ever.
+    func forgetEndedStrangers() {
+        let register = self.roster.register
+        let members = self.system.replica.membership
+        let now = self.now
+        self.roster.peers.removeAll { peer in
+            let isStranger = register[peer.member.node] == nil && !members.names(peer.member.node)
+            return isStranger && peer.run != 0 && !peer.isConnected && !peer.isThere(now: now)
+        }
+    }
+
     func mayJoin(_ peer: Peer) -> Bool {
         peer.isConnected && !peer.isUnreachable && !peer.isStale && self.now - peer.connectedAt >= Self.settledAfter
             && !self.runMemory.runs.isRetired(peer.member)
