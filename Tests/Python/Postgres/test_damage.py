@@ -17,7 +17,9 @@ from harness.sickness import lose_wal, replayer, stopped
 long = pytest.mark.long
 
 
-def wal_end(space):
+def wal_end(space, primary):
+    """No checkpoint is under way afterwards. A server that has lost its last checkpoint's record does not start."""
+    space.run_directly(primary, "checkpoint")
     with space.connect() as connection:
         return connection.execute("select * from pg_walfile_name_offset(pg_current_wal_flush_lsn())").fetchone()
 
@@ -89,7 +91,7 @@ def test_copies_that_take_no_connections_serve_after_a_power_cut_within_a_long_r
 
 def test_a_primary_that_lost_its_tail_does_not_overwrite_slower_standbys(cluster, shop):
     a, b, c = shop.roles()
-    end = wal_end(shop)
+    end = wal_end(shop, a)
     shop.run("insert into t select generate_series(1, 200000)")
     # Both standbys have it.
     for node in (b, c):
@@ -111,7 +113,7 @@ def test_a_primary_that_lost_its_tail_does_not_overwrite_slower_standbys(cluster
 @long
 def test_the_space_waits_for_the_only_copy_that_has_the_commits(cluster, shop):
     a, b, c = shop.roles()
-    end = wal_end(shop)
+    end = wal_end(shop, a)
     with shop.without_wal(a, c):
         for _ in range(3):
             shop.run("insert into t select coalesce(max(id), 0) + 1 from t")
@@ -130,7 +132,7 @@ def test_a_loss_beyond_the_fault_model_is_reported_and_kept(cluster, create):
     space = create()
     a, b, c = space.roles()
     with space.connect(a) as connection, space.without_wal(a, c):
-        end = wal_end(space)
+        end = wal_end(space, a)
         # Its node records nothing more while the server does not answer it.
         query = "select pid from pg_stat_activity where query = 'EXECUTE probe'"
         with stopped(space.run_directly(a, query)[0]):
