@@ -123,11 +123,12 @@ def test_a_clone_takes_the_place_of_a_stale_copy_or_says_what_it_needs(cluster, 
     space = create("--set", "wal_keep_size=0", "--set", "max_wal_size=8MB", "--set", "min_wal_size=8MB")
     a, b, _ = space.roles()
     space.run("create table log (line text)")
-    for _ in range(10):
+    # The stale copy alone makes room for an empty one, because the node's journal may take all that is left free.
+    for _ in range(20):
         space.run(ROWS)
-    eventually("the replay", lambda: space.run_directly(b, "select count(*) from log") == [10000])
+    eventually("the replay", lambda: space.run_directly(b, "select count(*) from log") == [20000])
     cluster.stop(b)
-    for _ in range(15):
+    for _ in range(20):
         space.run(ROWS, a)
     space.run_directly(a, "checkpoint")
     with disks[b].filled(leaving=30 << 20):
