@@ -15,8 +15,8 @@ _LISTED = [
     r"^UNCHECKED .*expected 22004 initial position must not be null",
     r'^UNCHECKED .*"date"\(.*expected 2200[78] ',
     # These give another answer.
-    # An interval times a fraction is rounded differently, so both answers have the same whole seconds.
-    r"^WRONG .* \* .*expected \[\(('\d+', '[^']*:\d\d)\.\d{6}'.*found \[\(\1\.\d{6}'",
+    # An interval that is multiplied or divided is rounded differently, so both answers have the same whole seconds.
+    r"^WRONG .* [*/] .*expected \[\(('\d+', '[^']*:\d\d)\.\d{6}'.*found \[\(\1\.\d{6}'",
     r"^WRONG .*make_interval\W.*<<",
     r"^WRONG .*quote_(literal|nullable)\W+(c_inet|'[^']*'::inet)",
     r"^WRONG .*jsonb?_(build_object|object_agg)\W.*expected \[\(.*'\{ ?\"(true|false|\d+-\d+-\d+T|\\+x)",
