@@ -19,6 +19,14 @@ import Testing
         #expect(reports.reduce(0) { $0 + $1.jobs } > sweep.share(of: 70))
     }
 
+    /// Without faults, only balancing moves the shards' primaries and copies, and that loses nothing.
+    @Test(arguments: 1...4) func handoversCloseNoClientOfANodeWithoutACopy(seed: Int) throws {
+        let token = "\(seed)+nodes=4+strategy=primary-backup+workload=proxied-shards+faults=none"
+        let report = try World.run(SimulationOptions(token: token))
+        #expect(report.proxy.replies > 0)
+        #expect(report.proxy.lostHistories == 0)
+    }
+
     @Test(arguments: ["elections", "disks", "states", "strategies", "nodes+ticks=400", "networks+ticks=600"])
     func otherFaultsAreHiddenToo(faults: String) throws {
         for seed in Sweep(1...7) {

@@ -25,10 +25,7 @@ extension NodeCore {
     /// An entry that is `kept` can still be lost later. The group's count in `ClientDesk.rollbacks` then changes.
     package func fate(of entry: LogPosition, in group: GroupID) -> EntryFate {
         guard let shown = self.shownPosition(in: group), shown.term >= entry.term else { return .unknown }
-        guard shown.term > entry.term else {
-            let hasWholeTerm = self.table.groups[group]?.isLeader == true && entry.index == .max
-            return shown.index >= entry.index || hasWholeTerm ? .kept : .unknown
-        }
+        guard shown.term > entry.term else { return shown.index >= entry.index ? .kept : .unknown }
         // The catalog has to know this node's term, and so where all terms before it have ended.
         guard let history = self.catalog.records[group]?.history, let oldest = history.beginnings.first,
             oldest.term <= shown.term, history.has(0, of: shown.term)
@@ -38,9 +35,6 @@ extension NodeCore {
     }
 
     private func shownPosition(in id: GroupID) -> LogPosition? {
-        // The answer to a guest's read can overtake the leader's report, so it may show any entry of the term.
-        if let guest = self.table.guests[id] { return LogPosition(term: guest.heard.term, index: .max) }
-        guard let group = self.table.groups[id] else { return nil }
-        return group.position(of: group.appliedIndex + (group.isMidEntry ? 1 : 0))
+        self.table.guests[id]?.shownPosition ?? self.table.groups[id]?.shownPosition
     }
 }

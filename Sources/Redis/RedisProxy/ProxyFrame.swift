@@ -95,9 +95,6 @@ package struct ShardPosition: Equatable, Sendable {
         self.entry = entry
     }
 
-    /// False if it stands for any entry of its term.
-    package var isExact: Bool { self.entry.index != .max }
-
     static let numberCount = 3
     var numbers: [UInt64] { [self.shard.rawValue, self.entry.term, self.entry.index] }
 

@@ -68,21 +68,15 @@ extension RedisConnection {
             let mark = backend.mark(of: self.space)
         else { return self.cutOff() }
         let groups = self.shardGroups
-        let judged = seen.filter { groups.contains($0.shard) }
-        let shown = backend.losablePositions(in: self.space)
-        switch HistoryVerdict(seen: judged, shown: shown, fate: backend.fate) {
-        case .lost:
+        let fates = seen.filter { groups.contains($0.shard) }.map(backend.fate)
+        guard !fates.contains(.lost) else {
             self.fail("NOQUORUM nothing was written: the cache has lost writes that this connection may have seen")
             return self.closeAfterReplies()
-        case .unknown(let frames):
-            self.replies.output.writeBytes(frames)
-            return self.closeAfterReplies()
-        case .kept: break
         }
+        guard !fates.contains(.unknown) else { return self.cutOff() }
         self.proxy?.history.enter(self.space, breaks: backend.breaks(of: self.space))
         // An idle client's positions would otherwise become older than the terms that the catalog remembers.
-        // A node without a copy knows only the term, which would say far more than the client has seen.
-        if !judged.isEmpty, shown.allSatisfy(\.isExact) { _ = self.tellProgress() }
+        if !fates.isEmpty { _ = self.tellProgress() }
         self.answer { $0.simple(mark.text.utf8) }
     }
 

@@ -2,6 +2,7 @@
 
 import pytest
 import redis
+from redis.crc import key_slot
 
 from harness.nodes import HOST, TIMEOUT, eventually
 from harness.proxy import Proxy, strike
@@ -203,6 +204,22 @@ def test_a_client_leaves_a_node_that_has_no_copy_of_shards_with_different_primar
 
     read_all()
     strike(cluster, "stop", node, read_all)
+
+
+def test_a_worker_at_a_node_without_a_copy_loses_no_job_in_handovers(cluster, proxy):
+    created = space(cluster, "create queues --strategy primary-backup --copies 2 --shards 3")
+    client = proxy.client(db=created["number"])
+    node = settle(cluster, client, "queues")
+    shard = next(shard for shard in created["shards"] if node not in shard["wanted"])
+    first, last = shard["slots"]
+    queue = next(name for name in map(str, range(100)) if first <= key_slot(name.encode()) <= last)
+    producer = direct(cluster, node, created["number"])
+    for job, primary in enumerate(shard["wanted"] * 3):
+        client.connection.send_command("BLPOP", queue, 0)
+        cluster.ask("transfer", "--group", shard["name"], "--to", str(primary))
+        producer.rpush(queue, job)
+        assert client.connection.read_response() == [queue.encode(), b"%d" % job]
+        assert client.llen(queue) == 0
 
 
 @pytest.mark.long

@@ -16,6 +16,8 @@ final class Guest: Entrance {
     var servedTerm: Term = 0
     /// Up to here all that concerns this node has been heard.
     var heard = LogPosition()
+    /// How far the answers to reads may have shown a log that can lose entries. They can overtake the reports.
+    var answered = LogPosition()
     var size: StateSize?
     /// The catalog has the space placed from this entry on, if not earlier.
     var catalogIndex: LogIndex = 0
@@ -36,6 +38,9 @@ final class Guest: Entrance {
     var isWaiting: Bool {
         self.servedBy == nil || !self.origin.isEmpty || self.reads.count > 0 || !self.watched.isEmpty
     }
+
+    /// The last entry that this node's clients may have seen, if a change of leader can lose it.
+    var shownPosition: LogPosition { max(self.heard, self.answered) }
 
     var bookmark: Bookmark {
         Bookmark(node: self.origin.node, run: self.origin.run, next: self.origin.firstUnapplied, heard: self.heard)

@@ -234,6 +234,7 @@ package final class GuestKeeper: CorePart {
             guest.servedTerm = guest.term
             guest.toldWatched = nil
             guest.bound = LogBound()
+        case .shown(let position): guest.answered = position
         case .reads, .watch: break
         }
     }
@@ -323,11 +324,10 @@ package final class GuestKeeper: CorePart {
     }
 
     /// Moves the guest's clients to the local copy. Returns false while the copy has applied less than the guest has
-    /// heard of, because the clients would see the state go back.
+    /// shown, because the clients would see the state go back.
     private func takeOver(from guest: Guest, _ group: Group) -> Bool {
-        guard let host = group.host, group.hasState, !group.isMidEntry, group.appliedPosition >= guest.heard else {
-            return false
-        }
+        guard let host = group.host, group.hasState, !group.isMidEntry, group.appliedPosition >= guest.shownPosition
+        else { return false }
         var bookmark = guest.bookmark
         let report = host.backlog.report(since: &bookmark, to: group.appliedPosition, group.sessions, isWatching: false)
         self.take(report, at: guest)

@@ -21,6 +21,8 @@ final class Visitor {
     var bookmark: Bookmark
     /// What the last report to the guest said, and when it was sent.
     var told: (run: Run, end: LogPosition, summaryVersion: UInt64, at: Instant)?
+    /// What the last frame `shown` said.
+    var shown = LogPosition()
     let state: (any HostedState)?
     var watched: Set<[UInt8]> = []
     /// The guest still gets what is queued for it. Its visit then ends, and it has to begin another.
@@ -123,16 +125,26 @@ final class Reception: CorePart {
             for subject in ended where visitor.watched.remove(subject) != nil {
                 visitor.state?.watch(subject, isWatched: false)
             }
-        case .answer, .report: break
+        case .answer, .report, .shown: break
         }
     }
 
     /// Sends the answer to a guest's read. A guest that is behind is dismissed, because other clients' reads are queued
     /// behind its own. It asks for the rest again once it has taken these answers.
-    func answer(_ visitor: Visitor, ticket: UInt64, with reply: [UInt8]?, notices: inout [[UInt8]]) {
+    func answer(_ visitor: Visitor, of group: Group, ticket: UInt64, with reply: [UInt8]?, notices: inout [[UInt8]]) {
+        self.tellShownPosition(of: group, to: visitor)
         visitor.channel.send(.answer(ticket: ticket, notices: notices, reply: reply))
         notices.removeAll(keepingCapacity: true)
         if visitor.isBehind { visitor.isDismissed = true }
+    }
+
+    /// Lets the guest tell a proxy exactly what its clients may have seen (`EntryFate`).
+    private func tellShownPosition(of group: Group, to visitor: Visitor) {
+        guard group.replica.strategy.fateOfTail == .quarantined else { return }
+        let position = group.shownPosition
+        guard position != visitor.shown, self.roster.shares(.proxyLanes, with: visitor.bookmark.node) else { return }
+        visitor.shown = position
+        visitor.channel.send(.shown(position))
     }
 
     func checkInvariants() throws(BrokenInvariant) {
@@ -152,4 +164,7 @@ extension Group {
     }
 
     var appliedPosition: LogPosition { self.position(of: self.appliedIndex) }
+
+    /// The last entry whose effects a client may have seen, also if it is only partly applied.
+    var shownPosition: LogPosition { self.position(of: self.appliedIndex + (self.isMidEntry ? 1 : 0)) }
 }

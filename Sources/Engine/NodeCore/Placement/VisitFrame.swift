@@ -12,6 +12,9 @@ enum VisitFrame: Equatable {
     /// logged.
     case answer(ticket: UInt64, notices: [[UInt8]], reply: [UInt8]?)
     case report(Report)
+    /// The answers that follow may show the log up to here. It is sent only if a change of leader can lose entries,
+    /// from `Feature.proxyLanes` on.
+    case shown(LogPosition)
 }
 
 /// What a node would have learnt by applying a stretch of the log itself.
@@ -116,6 +119,10 @@ extension VisitFrame {
             bytes(report.summary)
             number(UInt64(report.size.keys))
             number(UInt64(report.size.bytes))
+        case .shown(let position):
+            out.append(5)
+            number(position.term)
+            number(position.index)
         }
     }
 
@@ -152,6 +159,7 @@ extension VisitFrame {
             report.summary = try bytes()
             report.size = try StateSize(keys: size(), bytes: size())
             self = .report(report)
+        case 5: self = try .shown(LogPosition(term: number(), index: number()))
         default: throw MalformedBytes("a frame of unknown kind")
         }
     }

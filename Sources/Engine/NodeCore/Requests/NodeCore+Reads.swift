@@ -79,7 +79,8 @@ extension NodeCore {
                 self.call.budget -= self.call.reply.count + Self.readWork
                 if let guest = batch.guest {
                     self.reception.answer(
-                        guest.visitor, ticket: guest.ticket, with: self.call.reply, notices: &self.call.notices)
+                        guest.visitor, of: group, ticket: guest.ticket, with: self.call.reply,
+                        notices: &self.call.notices)
                     continue
                 }
                 self.giveNotices(of: group, for: item.client)
@@ -97,7 +98,8 @@ extension NodeCore {
                 batch.next += 1
                 group.reads.answered(1)
                 if let guest = batch.guest {
-                    self.reception.answer(guest.visitor, ticket: guest.ticket, with: nil, notices: &self.call.notices)
+                    self.reception.answer(
+                        guest.visitor, of: group, ticket: guest.ticket, with: nil, notices: &self.call.notices)
                 }
                 self.desk.deliver(.noTime, to: item.client, of: .read)
             case .needsTime:

@@ -77,9 +77,12 @@ package final class NodeRoster {
     }
 
     /// Whether this node's program and the peer's both know `CopyMessage`.
-    func drivesCopies(with node: NodeID) -> Bool {
+    func drivesCopies(with node: NodeID) -> Bool { self.shares(.drivenCopies, with: node) }
+
+    /// Whether this node's program and the peer's both know the feature.
+    func shares(_ feature: Feature, with node: NodeID) -> Bool {
         guard let at = self.place(ofPeer: node) else { return false }
-        return min(self.configuration.version, self.peers[at].version) >= Feature.drivenCopies.version
+        return min(self.configuration.version, self.peers[at].version) >= feature.version
     }
 
     func send(_ body: CopyMessage.Body, ofCopyOf group: GroupID, to node: NodeID) {

@@ -133,18 +133,14 @@ final class SimulatedProxyPeer: WorldPart, ShardRouterDelegate {
     private func markSpace(after seen: [ShardPosition], _ core: NodeCore) {
         guard let mark = self.cache.mark(at: core) else { return self.close() }
         let judged = self.options.bug == .movesDespiteLoss ? [] : seen
-        let shown = self.cache.losablePositions(at: core)
-        switch HistoryVerdict(seen: judged, shown: shown, fate: { core.fate(of: $0.entry, in: $0.shard) }) {
-        case .lost:
+        let fates = judged.map { core.fate(of: $0.entry, in: $0.shard) }
+        guard !fates.contains(.lost) else {
             self.world.counts.proxy.lostHistories += 1
             return self.turnClientAway()
-        case .unknown(let frames):
-            if !frames.isEmpty { self.send(frames) }
-            return self.close()
-        case .kept: break
         }
+        guard !fates.contains(.unknown) else { return self.close() }
         self.connection.history.enter(self.cache.group, breaks: self.cache.breaks(at: core))
-        if !judged.isEmpty, shown.allSatisfy(\.isExact) { self.show([]) }
+        if !fates.isEmpty { self.show([]) }
         self.send(Array("+\(mark.text)\r\n".utf8))
     }
 
