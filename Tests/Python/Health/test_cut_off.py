@@ -23,6 +23,9 @@ def test_an_upload_does_not_wait_for_its_chunks_timeout(tmp_path):
         for node in (*NODES, 1):
             bucket.write(node, IN_CHUNKS)
         with stopped(cluster.pid(2)), stopped(cluster.pid(3)):
+            # A thread that still runs could store the chunk, and the outcome would be unknown.
+            cluster.suspend(2)
+            cluster.suspend(3)
             began = time.monotonic()
             with pytest.raises(ClientError) as refusal:
                 bucket.write(1, IN_CHUNKS)
