@@ -349,15 +349,30 @@ class Sickness:
             self.cluster.insist("transfer", "--group", "bank", "--to", str(self.third))
             self.await_handover()
 
+    def restart_standby(self) -> None:
+        """Returns when its new server has caught up. Until then, a failover cannot rule out a loss, and reports one.
+
+        `space list` does not tell: for a moment, it still has the state of the old server.
+        """
+        senders = f"select pid from pg_stat_replication where application_name = 'node{self.standby}'"
+        with self.superuser(self.primary) as primary:
+            earlier = set(primary.execute(senders))
+            self.cluster.kill(self.standby)
+            self.cluster.start(self.standby, waits=False)
+            streaming = f"{senders} and state = 'streaming'"
+            eventually("the standby to catch up", lambda: set(primary.execute(streaming)) - earlier)
+        self.workload.await_commits()
+
     def savepoints(self) -> None:
+        # A standby that takes no sessions when the transaction begins takes none until it ends.
+        self.superuser(self.standby).close()
         with contextlib.closing(connect(self.primary)) as importer:
             importer.execute("begin;" + "savepoint s; insert into imported values (1);" * 100)
             for node in (self.primary, self.standby):
                 with self.superuser(node) as superuser:
                     superuser.execute("checkpoint")
                 self.workload.await_commits()
-            self.cluster.kill(self.standby)
-            self.cluster.start(self.standby, waits=False)
+            self.restart_standby()
             await_primary(self.cluster)
             self.cluster.kill(self.primary)
         self.workload.await_commits()
