@@ -63,4 +63,14 @@ import Testing
             #expect(frame == (count == bytes.count ? .report(report) : nil))
         }
     }
+
+    @Test func aShownPositionIsReadOnlyWhole() {
+        let shown = VisitFrame.shown(LogPosition(term: 3, index: 1 << 40))
+        var bytes: [UInt8] = []
+        shown.encode(into: &bytes)
+        for count in 0...bytes.count {
+            let frame = bytes.prefix(count).withUnsafeBytes { try? VisitFrame($0) }
+            #expect(frame == (count == bytes.count ? shown : nil))
+        }
+    }
 }
