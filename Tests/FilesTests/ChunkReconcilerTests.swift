@@ -204,6 +204,23 @@ struct ChunkReconcilerTests {
         #expect(self.rig.machine.spread?.awaited == (hasMajority ? [] : [NodeID(3)]))
     }
 
+    /// Node 3 holds every slot, and its disk has none of their chunks. Before version 10, it keeps some of the slots.
+    @Test(arguments: [UInt16(9), 10]) func aFullDiskDoesNotHoldUpAMoveToFewerCopies(version: UInt16) {
+        self.rig.room = 0
+        self.rig.freeBytes = 0
+        self.rig.view.agreedVersion = version
+        for copies in [UInt8(3), 2] {
+            self.rig.machine.send(.spread(copies: copies), version: version)
+            self.rig.run(seconds: 20)
+            for node in UInt32(1)...2 {
+                self.rig.machine.send(.whole(member(node), version: self.rig.machine.placementVersion))
+            }
+            self.rig.run(seconds: 20)
+        }
+        #expect(self.rig.machine.spread?.copies == 2)
+        #expect(self.rig.machine.spread?.awaited == (version == 10 ? [] : [NodeID(3)]))
+    }
+
     enum Loss: CaseIterable {
         case nobodyHasIt, diskReplaced, nodeRemoved
     }

@@ -5,12 +5,22 @@ import Testing
 @Suite struct SlotTableTests {
     let slots = 0..<SlotTable.count
 
-    /// A node for each letter of `zones`.
-    func table(_ zones: String, sizes: [UInt32]? = nil, copies: Int = 3, from old: SlotTable? = nil) -> SlotTable {
-        let sites = zones.enumerated().map {
-            (NodeID(UInt32($0 + 1)), ChunkSite(zone: Zone("\($1)")!, megabytes: sizes?[$0] ?? 100))
+    /// A node for each letter of `zones`. The disks of the nodes in `full` have room for no slot.
+    func table(
+        _ zones: String, sizes: [UInt32]? = nil, full: Set<Int> = [], copies: Int = 3, from old: SlotTable? = nil,
+        version: UInt16 = Feature.relievedDisks.version
+    ) -> SlotTable {
+        var sites: [NodeID: ChunkSite] = [:]
+        for (index, zone) in zones.enumerated() {
+            var site = ChunkSite(zone: Zone("\(zone)")!, megabytes: sizes?[index] ?? 100)
+            if full.contains(index + 1) { site.maxSlots = 0 }
+            sites[NodeID(UInt32(index + 1))] = site
         }
-        return SlotTable(copies: copies, on: sites.map(\.0), sites: Dictionary(uniqueKeysWithValues: sites), from: old)
+        return SlotTable(copies: copies, on: sites.keys.sorted(), sites: sites, from: old, entryVersion: version)
+    }
+
+    func digest(_ table: SlotTable) -> UInt64 {
+        slots.flatMap { table[$0] }.reduce(0) { $0 &* 31 &+ UInt64($1.rawValue) }
     }
 
     func loads(_ table: SlotTable) -> [Int] {
@@ -42,15 +52,34 @@ import Testing
         #expect(slots.allSatisfy { new[$0].count == min(copies, 5) })
     }
 
+    @Test func fullDisksAreTheFirstToGiveUpCopiesAndGetNoOthers() {
+        let old = table("aaaaa")
+        let new = table("aaaaa", full: [4, 5], copies: 2, from: old)
+        func fullHolders(in table: SlotTable, _ slot: Int) -> [NodeID] { table[slot].filter { $0.rawValue > 3 } }
+        for slot in slots {
+            let (before, after) = (fullHolders(in: old, slot), fullHolders(in: new, slot))
+            #expect(new[slot].count == 2)
+            #expect(after.count == max(0, before.count - 1))
+            #expect(after.allSatisfy(before.contains))
+        }
+    }
+
     /// Replicas plan the table as they apply entries, so any other result needs a new entry version.
     @Test func thePlanningIsThatOfEntryVersion7() {
-        let first = table("abc")
-        let grown = table("abcabca", sizes: [100, 100, 100, 300, 50, 100, 200], from: first)
-        let tables = [grown, table("abca", copies: 2, from: grown), table("aaaaa", copies: 4, from: first)]
-        let digests = tables.map { table in
-            slots.flatMap { table[$0] }.reduce(UInt64(0)) { $0 &* 31 &+ UInt64($1.rawValue) }
-        }
+        let first = table("abc", version: 7)
+        let grown = table("abcabca", sizes: [100, 100, 100, 300, 50, 100, 200], from: first, version: 7)
+        let tables = [
+            grown, table("abca", copies: 2, from: grown, version: 7),
+            table("aaaaa", copies: 4, from: first, version: 7),
+        ]
+        let digests = tables.map(digest)
         #expect(digests == [4_245_283_241_221_154_763, 17_540_148_321_673_739_504, 12_582_114_838_836_816_679])
+    }
+
+    @Test func thePlanningForFewerCopiesIsThatOfTheEntrysVersion() {
+        let old = table("abcabca")
+        let tables = [9, 10].map { table("abcab", full: [4], copies: 2, from: old, version: $0) }
+        #expect(tables.map(digest) == [4_872_443_120_543_105_659, 3_580_455_784_865_599_871])
     }
 
     @Test func aWriterSkipsSlotsWithoutAMajority() throws {

@@ -111,6 +111,8 @@ package enum Feature: Sendable {
     case proxyTickets
     /// A quarantine item takes over the files of a term that came to nothing.
     case inheritedTails
+    /// A bucket that is to have fewer copies gives up those on full disks first.
+    case relievedDisks
 
     /// The protocol version that introduced it.
     @inlinable
@@ -135,7 +137,7 @@ package enum Feature: Sendable {
             9
         case .undoneTransactions, .memoryCrashes, .waitingLines, .correctedClocks, .commonMoments, .installs,
             .clientService, .clientReports, .landmarks, .fences, .lingeringLocks, .drivenCopies, .messagePieces,
-            .countedExtents, .plainLocale, .proxyLanes, .proxyTickets, .inheritedTails:
+            .countedExtents, .plainLocale, .proxyLanes, .proxyTickets, .inheritedTails, .relievedDisks:
             10
         }
     }

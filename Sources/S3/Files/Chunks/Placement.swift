@@ -100,12 +100,12 @@ package struct Placement: Hashable, Sendable {
             ? .place(view.voters, version: view.votersVersion) : nil
     }
 
-    mutating func begin(_ members: [MemberID], version: UInt64) {
+    mutating func begin(_ members: [MemberID], version: UInt64, entryVersion: UInt16) {
         guard version > self.votersVersion else { return }
         if self.holders.isEmpty { self.holders = members }
         guard !self.isSpread else {
             self.spread!.votersVersion = version
-            return self.plan(for: members)
+            return self.plan(for: members, entryVersion: entryVersion)
         }
         self.version = version
         self.next = members == self.holders ? [] : members
@@ -113,29 +113,30 @@ package struct Placement: Hashable, Sendable {
     }
 
     /// Does nothing if the disks have no room for more copies.
-    mutating func setCopies(_ copies: UInt8) {
+    mutating func setCopies(_ copies: UInt8, entryVersion: UInt16) {
         let room = self.wanted.reduce(0) { $0 + (self.spread?.sites[$1.node]?.maxSlots ?? SlotTable.count) }
         guard copies <= self.wantedCopies || room >= min(Int(copies), self.wanted.count) * SlotTable.count else {
             return
         }
         if !self.isSpread { self.spread = Spread(copies: copies, votersVersion: self.version) }
         self.spread!.copies = copies
-        self.plan(for: self.wanted)
+        self.plan(for: self.wanted, entryVersion: entryVersion)
     }
 
-    mutating func locate(_ node: NodeID, at site: ChunkSite) {
+    mutating func locate(_ node: NodeID, at site: ChunkSite, entryVersion: UInt16) {
         guard var sites = self.spread?.sites else { return }
         if sites.count >= Self.maxMembers { sites = sites.filter { self.members.map(\.node).contains($0.key) } }
         sites[node] = site
         self.spread!.sites = sites
-        self.plan(for: self.wanted)
+        self.plan(for: self.wanted, entryVersion: entryVersion)
     }
 
     /// Replaces a move that is under way. That is safe, as the holders are sent every chunk until a move is done.
-    private mutating func plan(for members: [MemberID]) {
+    private mutating func plan(for members: [MemberID], entryVersion: UInt16) {
         guard let spread = self.spread, !members.isEmpty else { return }
         let table = SlotTable(
-            copies: Int(spread.copies), on: members.map(\.node), sites: spread.sites, from: spread.slots)
+            copies: Int(spread.copies), on: members.map(\.node), sites: spread.sites, from: spread.slots,
+            entryVersion: entryVersion)
         guard members != self.wanted || table != spread.nextSlots ?? spread.slots else { return }
         self.version += 1
         self.whole = []

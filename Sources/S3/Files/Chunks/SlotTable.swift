@@ -50,13 +50,20 @@ package struct SlotTable: Hashable, Sendable {
 extension SlotTable {
     /// Copies go to disks with room first, to different zones second, and in proportion to the disks' sizes third. A copy stays where
     /// `old` has it unless a move strictly improves that order, so the planning ends.
-    package init(copies: Int, on nodes: [NodeID], sites: [NodeID: ChunkSite], from old: SlotTable?) {
+    package init(
+        copies: Int, on nodes: [NodeID], sites: [NodeID: ChunkSite], from old: SlotTable?, entryVersion: UInt16
+    ) {
         var plan = Plan(nodes.map { sites[$0] })
         var slots = (0..<Self.count).map { slot in (old?[slot] ?? []).compactMap { nodes.firstIndex(of: $0) } }
         for node in slots.joined() { plan.loads[node] += 1 }
+        if entryVersion >= Feature.relievedDisks.version {
+            // A full disk may lack chunks of its slots, and cannot fetch them. So its copies go first.
+            for slot in slots.indices { plan.reduce(&slots[slot], to: copies) }
+        }
+        // From here on, a full disk may keep the slots that it has.
         plan.limits = zip(plan.limits, plan.loads).map(max)
         for slot in slots.indices {
-            while slots[slot].count > copies { plan.loads[slots[slot].remove(at: plan.worst(of: slots[slot]))] -= 1 }
+            plan.reduce(&slots[slot], to: copies)
             while slots[slot].count < copies, let node = plan.best(beside: slots[slot], for: slot) {
                 slots[slot].append(node)
                 plan.loads[node] += 1
@@ -103,8 +110,13 @@ extension SlotTable {
                 .min { self.cost(of: $0, beside: others, isNew: true) < self.cost(of: $1, beside: others, isNew: true) }
         }
 
-        /// Its position in `holders`.
-        func worst(of holders: [Int]) -> Int { self.byFallingCost(holders)[0] }
+        /// Gives up the costliest copies of a slot.
+        mutating func reduce(_ holders: inout [Int], to copies: Int) {
+            while holders.count > copies {
+                let node = holders.remove(at: self.byFallingCost(holders)[0])
+                self.loads[node] -= 1
+            }
+        }
 
         private func byFallingCost(_ holders: [Int]) -> [Int] {
             let costs = holders.map { self.cost(of: $0, beside: holders, isNew: false) }

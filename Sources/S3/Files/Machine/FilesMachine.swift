@@ -177,16 +177,16 @@ package final class FilesMachine: StateMachine {
             return self.settle(node: node, writer: writer, below: below)
         case .pack(let packs, let placement): return try self.name(packs, placement: placement)
         case .relocate(let relocation, let placement): return try self.relocate(relocation, placement: placement)
-        case .place(let members, let version):
+        case .place(let members, let votersVersion):
             guard (1...Placement.maxMembers).contains(members.count) else { throw .malformed }
-            self.placement.begin(members, version: version)
+            self.placement.begin(members, version: votersVersion, entryVersion: version)
             return self.placementChanged(mayAllWrite: mayAllWrite)
         case .spread(let copies):
             guard copies > 0 else { throw .malformed }
-            self.placement.setCopies(copies)
+            self.placement.setCopies(copies, entryVersion: version)
             return self.placementChanged(mayAllWrite: mayAllWrite)
         case .locate(let node, let site):
-            self.placement.locate(node, at: site)
+            self.placement.locate(node, at: site, entryVersion: version)
             return self.placementChanged(mayAllWrite: mayAllWrite)
         case .whole(let member, let version):
             self.placement.isWhole(member, version: version)
