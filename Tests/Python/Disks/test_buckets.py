@@ -254,3 +254,27 @@ def test_writers_and_moves_go_around_two_full_disks_of_five(tmp_path):
         eventually("the move", lambda: stored_bytes(cluster, range(1, 6)) < 2.3 * 17 * MIB)
         for key in range(4):
             assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key, 4 * MIB)
+
+
+@pytest.mark.long
+def test_a_full_disk_that_lacks_chunks_does_not_hold_up_a_move_to_fewer_copies(tmp_path):
+    with on_small_disks(tmp_path, range(1, 6)) as cluster:
+        space(cluster, "create photos --kind files --copies 3")
+        s3 = Bucket(cluster, "photos").client(1)
+        eventually("the first object", lambda: put(s3, "first", MIB) == 200)
+        eventually("the slots", lambda: space(cluster, "show photos")["settled"])
+        # Node 5 misses its share of these objects, and has no room to fetch it when it returns.
+        # A margin shrinks as the journal grows, so the disk is filled well into it.
+        leaving = margin(cluster, 5) - 10 * MIB
+        cluster.kill(5)
+        for key in range(16):
+            eventually("an object", lambda key=key: put(s3, key, MIB) == 200)
+        fill(cluster, 5, leaving)
+        cluster.start(5, waits=False)
+        eventually("node 5 to lack chunks", lambda: "missing chunks cannot be stored" in cluster.log(5))
+
+        space(cluster, "alter photos --copies 2 --force")
+        eventually("the surplus to go", lambda: stored_bytes(cluster, range(1, 6)) < 2.3 * 17 * MIB)
+        cluster.kill(2)
+        for key in range(16):
+            assert s3.get_object(Bucket="photos", Key=str(key))["Body"].read() == body(key, MIB)
