@@ -209,6 +209,8 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         try await withDirectory { directory in
             let (disk, _) = try await self.listedDisk(directory)
             defer { disk.close() }
+            // The scrubber checks only what has been synced. The disk's thread takes this write after that sync.
+            #expect(await disk.write(Contents(7, count: 1)))
             let good = FileManager.default.contents(atPath: directory + "/index")
             try disk.checkIndex(
                 pace: { _ in }, damaged: { Issue.record("a good index is damaged") }, repaired: { _ in })
