@@ -224,6 +224,37 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         }
     }
 
+    @Test func anIndexThatIsFoundCorruptWhileItGrowsIsWrittenAnew() async throws {
+        try await withDirectory { directory in
+            let (disk, _) = try await self.listedDisk(directory)
+            defer { disk.close() }
+            #expect(await disk.write(Contents(7, count: 1)))
+            let path = directory + "/index"
+            let size = FileManager.default.contents(atPath: path)?.count
+            try self.rotFirstHeader(of: path)
+            let deadline = ContinuousClock.now + .seconds(60)
+
+            /// Fills another segment. Returns when its listing has been written, and is still being synced.
+            func growIndex() {
+                let contents = Contents(8, count: 900_000)
+                disk.write(contents.chunk, contents.bytes, sums: contents.sums, in: group) { _ in }
+                while FileManager.default.contents(atPath: path)?.count == size, ContinuousClock.now < deadline {
+                    usleep(50)
+                }
+            }
+            try disk.checkIndex(pace: { _ in }, damaged: growIndex, repaired: { _ in })
+
+            func isDamaged() -> Bool {
+                let bytes = FileManager.default.contents(atPath: path) ?? Data()
+                return SegmentIndex(file: Array(bytes), key: key).damagedBytes > 0
+            }
+            while isDamaged() {
+                try #require(ContinuousClock.now < deadline)
+                try await Task.sleep(for: .milliseconds(50))
+            }
+        }
+    }
+
     @Test func whatIsWrittenIsThereAfterARestart() async throws {
         try await withDirectory { directory in
             let all = [1, 4096, 65536, 65537, 300_000, 2_000_000].enumerated().map { Contents(UInt32($0), count: $1) }

@@ -70,7 +70,10 @@ extension ChunkDisk {
                 Files.size(fd) == end && (try? Files.write(fd, listings, at: end, path: self.indexPath)) != nil
             if isWritten, fdatasync(fd) == 0 { newEnd = end + listings.count }
         }
-        self.state.withLock { $0.indexBytes = newEnd }
+        self.state.withLock { state in
+            // The scrubber may have found the file damaged meanwhile. It is then still to be written anew.
+            if state.indexBytes != nil { state.indexBytes = newEnd }
+        }
     }
 
     /// From memory. O(chunks).
