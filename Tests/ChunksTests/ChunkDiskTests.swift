@@ -228,13 +228,15 @@ private func withDirectory(_ body: (String) async throws -> Void) async throws {
         try await withDirectory { directory in
             let (disk, _) = try await self.listedDisk(directory)
             defer { disk.close() }
+            // The disk's thread takes this write only after it has synced the index.
             #expect(await disk.write(Contents(7, count: 1)))
             let path = directory + "/index"
             let size = FileManager.default.contents(atPath: path)?.count
             try self.rotFirstHeader(of: path)
             let deadline = ContinuousClock.now + .seconds(60)
 
-            /// Fills another segment. Returns when its listing has been written, and is still being synced.
+            /// Fills another segment, and returns when its listing has been written. It polls fast, so that the listing
+            /// is usually still being synced. A run that misses that moment passes without meeting the race.
             func growIndex() {
                 let contents = Contents(8, count: 900_000)
                 disk.write(contents.chunk, contents.bytes, sums: contents.sums, in: group) { _ in }

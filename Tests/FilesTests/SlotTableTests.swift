@@ -76,6 +76,7 @@ import Testing
         #expect(digests == [4_245_283_241_221_154_763, 17_540_148_321_673_739_504, 12_582_114_838_836_816_679])
     }
 
+    /// The digests record what each version plans. Replicas must agree on that, so they may never change.
     @Test func thePlanningForFewerCopiesIsThatOfTheEntrysVersion() {
         let old = table("abcabca")
         let tables = [9, 10].map { table("abcab", full: [4], copies: 2, from: old, version: $0) }
